@@ -80,7 +80,7 @@ impl Owner {
         Bucket::new(url, UrlStyle::Path, name, "us-east-1").expect("a bucket")
     }
 
-    /// Sends a signed request, again while the node is overloaded.
+    /// Sends a signed request, and retries while the node is overloaded.
     async fn send(&self, request: impl Fn() -> reqwest::RequestBuilder) -> String {
         loop {
             let response = request().send().await.expect("a response");

@@ -1,11 +1,10 @@
-//! The death of a file server that holds many files costs what that of one with few does, through a whole cluster.
+//! Checks end to end that the cost of a file server's failure does not depend on how many files it holds.
 //!
-//! `cargo bench --bench death` starts two clusters of real processes, each with three directory nodes and two file servers,
-//! and writes 200,000 small files to one and 200 to the other, so that each file server holds all of its cluster's. Then
-//! it kills a file server of each in turn (`kill -9`), several times, and takes it back: how many entries are in the Raft
-//! log for the death, how long until the leader says `down`, and how long that one entry took to be agreed on and applied,
-//! as the nodes' own metrics tell. There is no third server, so nothing is copied that would be counted, too. It fails
-//! when a death costs more than one entry. `FILES`, `ROUNDS` and `WRITERS` in the environment change the sizes.
+//! `cargo bench --bench death` starts two clusters of three directory nodes and two file servers. It writes 200,000
+//! small files to one and 200 to the other, so each file server holds all files of its cluster. It then repeatedly
+//! kills (`kill -9`) and restarts a file server in each. It prints the number of Raft entries per failure and the time
+//! until the leader reports `down`. There is no third server, so no repairs add to the count. It fails if a failure
+//! costs more than one entry. `FILES`, `ROUNDS` and `WRITERS` in the environment change the sizes.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
@@ -38,7 +37,7 @@ struct Death {
     entries: u64,
     /// From `kill -9` until the leader's `/ring` says `down`.
     seen: Duration,
-    /// The files that lost a copy, as the leader counts them at once.
+    /// The number of files that lost a copy, as the leader first reports it.
     named: u64,
 }
 
@@ -79,7 +78,7 @@ async fn run() -> ExitCode {
 }
 
 impl Subject {
-    /// Kills the first file server, waits for the verdict, and takes it back with all that it held.
+    /// Kills the first file server, waits until it is declared down, and restarts it with its data.
     async fn die(&mut self) {
         let cluster = &mut self.cluster;
         let leader = cluster.leader().await;
@@ -117,7 +116,7 @@ async fn pending(cluster: &Cluster, leader: usize) -> u64 {
     cluster.get(leader, "/replication").await.1["pending"].as_u64().unwrap_or(u64::MAX)
 }
 
-/// Waits until the log has stood still for some heartbeats.
+/// Waits until no entry has been applied for ten heartbeats.
 async fn quiet(cluster: &Cluster, leader: usize) {
     let (mut last, mut since) = (0, Instant::now());
     while since.elapsed() < 10 * HEARTBEAT {

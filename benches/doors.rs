@@ -1,10 +1,10 @@
-//! What each door costs: small files by S3 and by WebDAV beside the same by REST.
+//! Compares the latency of small files over S3 and WebDAV with that over REST.
 //!
-//! `cargo bench --bench doors` starts a cluster of real processes, three directory nodes and two file servers, and writes and reads
-//! files of 4 KiB by each door at the leader, with the same access key and the same client. The doors take turns, so that whatever
-//! else the machine does falls on all of them. It fails when a door takes more than 1.3 times as long as REST. `ROUNDS` and `CLIENTS` in
-//! the environment change the size. `BASELINE` names another binary, whose cluster takes turns with this one's; the benchmark
-//! then also fails if a median is more than 5 % above the baseline's.
+//! `cargo bench --bench doors` starts three directory nodes and two file servers. It writes and reads 4 KiB files
+//! through each API of the leader, with the same access key and client. The APIs alternate, so that background load
+//! affects them equally. It fails if an API takes more than 1.3 times as long as REST. `ROUNDS` and `CLIENTS` in the
+//! environment change the size. `BASELINE` names another binary to measure in alternation; the benchmark then also
+//! fails if a median is more than 5 % above the baseline's.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
@@ -79,7 +79,7 @@ impl House {
         }
     }
 
-    /// Has `clients` write or read the files of a round, and gives how long each took.
+    /// Writes or reads one round of files with `clients` concurrent clients, and returns each request's latency.
     async fn round(&self, door: &str, method: &Method, round: usize, clients: usize) -> Vec<Duration> {
         let work = (0..clients).map(async |client| {
             let mut times = Vec::new();
@@ -107,7 +107,7 @@ async fn run() -> ExitCode {
         houses.push(House::open(Some(baseline.into())).await);
     }
     let mut times = vec![<[[Times; DOORS.len()]; 2]>::default(); houses.len()];
-    // The first round warms the caches of all alike.
+    // The first round only warms the caches.
     for round in 0..=rounds {
         for (door, name) in DOORS.into_iter().enumerate() {
             // Neither binary always goes first.

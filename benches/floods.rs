@@ -1,11 +1,11 @@
-//! What a normal user notices of floods, and what TLS costs.
+//! Measures how floods affect a normal user, and the cost of TLS.
 //!
-//! `cargo bench --bench floods` starts a cluster of real processes, three directory nodes and three file servers. A user
-//! writes and reads small files through all nodes, in peace and under each flood: p50 and p99, the memory by which the
-//! process grew that grew most, elections. Then files of 64 MiB go up and down over TLS and without it, in turns. It fails
-//! when a flood costs a process more than 128 MiB or an election, or a file server comes under suspicion; when a flood
-//! makes p99 more than three times as long; or when TLS takes more than 15 % of the throughput. `SECONDS` a flood, `RATE`
-//! requests a second where a flood is made of those, and `MIB` in the environment change the size.
+//! `cargo bench --bench floods` starts three directory nodes and three file servers. A user writes and reads small
+//! files through all nodes, first undisturbed and then under each flood. It prints p50, p99, the largest memory growth
+//! of a process and the number of elections. It then uploads and downloads 64 MiB files, alternately with and without
+//! TLS. It fails if a flood grows a process by more than 128 MiB, causes an election, makes a file server suspect or
+//! more than triples p99, or if TLS costs more than 15 % of the throughput. `SECONDS` (per flood), `RATE` (flood
+//! requests per second) and `MIB` in the environment change the size.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
@@ -25,10 +25,10 @@ use serde_json::json;
 use sizes::number;
 use tokio::task::JoinSet;
 
-/// By how much a process may grow, and p99 become longer.
+/// Maximum memory growth of a process during a flood, in bytes.
 const MEMORY: u64 = 128 << 20;
 const LONGER: f64 = 3.0;
-/// The part of the throughput that is to be left with TLS.
+/// Minimum throughput with TLS, as a fraction of that without.
 const LEFT: f64 = 0.85;
 const DOWNLOADS: usize = 300;
 
@@ -42,7 +42,7 @@ async fn run() -> ExitCode {
     if calm && fast { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// What is done to the cluster while a user works.
+/// The load on the cluster while the user is measured. `Peace` is the baseline without load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Flood {
     Peace,
@@ -138,7 +138,7 @@ async fn floods(time: Duration, rate: u64) -> bool {
     good
 }
 
-/// What the user's requests took, and how many came to nothing. A person does not ask a thousand times a second.
+/// Writes and reads with pauses, like an interactive user. Returns the latencies and the number of failures.
 async fn work(cluster: &Cluster, user: &User, time: Duration) -> (Vec<Duration>, usize) {
     let (begun, bytes) = (Instant::now(), noise(3, 4096));
     let (mut times, mut failed) = (Vec::new(), 0);
@@ -156,11 +156,11 @@ async fn work(cluster: &Cluster, user: &User, time: Duration) -> (Vec<Duration>,
     (times, failed)
 }
 
-/// So many requests a second, whether or not those before are answered.
+/// Sends `rate` requests per second without waiting for responses.
 async fn send(cluster: Arc<Cluster>, user: User, flood: Flood, rate: u64) {
     let field = "--x\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n1\r\n".repeat(99);
     let form = format!("{field}--x\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nbytes\r\n--x--\r\n");
-    // Strangers have many addresses.
+    // The flood comes from many addresses.
     let clients: Vec<reqwest::Client> = (1..=40)
         .map(|at| ringmaster::trust::http().local_address(IpAddr::from([127, 0, 2, at])).build().expect("a client"))
         .collect();
@@ -192,7 +192,7 @@ async fn send(cluster: Arc<Cluster>, user: User, flood: Flood, rate: u64) {
     }
 }
 
-/// The peak of each process.
+/// The peak memory of each process, in bytes.
 fn memory(cluster: &Cluster) -> Vec<u64> {
     cluster.nodes.iter().chain(&cluster.servers).map(|process| process.peak_memory()).collect()
 }
@@ -206,12 +206,12 @@ async fn suspicions(cluster: &Cluster) -> usize {
     ring["servers"].as_array().map_or(0, |servers| servers.iter().filter(|server| server["state"] != "up").count())
 }
 
-/// A node with a certificate of its own, and one without.
+/// Compares the throughput of a node with TLS and a node without. Returns whether the target is met.
 async fn throughput(bytes: u64) -> bool {
     let (plain, tls) = (Cluster::start(1, 2).await, over_tls().await);
     let file = noise(5, usize::try_from(bytes).expect("it fits into memory"));
     let mut rates = [[Vec::new(), Vec::new()], [Vec::new(), Vec::new()]];
-    // The first round warms the caches of both alike.
+    // The first round only warms the caches.
     for round in 0..=7 {
         for (cluster, rates) in [&plain, &tls].into_iter().zip(&mut rates) {
             let (path, begun) = (format!("/{round}"), Instant::now());

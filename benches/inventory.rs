@@ -1,9 +1,9 @@
-//! What comparing file servers with the index costs, at rest and while files are replaced.
+//! Measures the cost of inventories in an idle cluster and while files are replaced.
 //!
-//! `cargo bench --bench inventory` starts one directory node and four file servers as real processes, which take inventories all the
-//! time, and writes 100,000 small files. It prints how many copies an inventory had to list one by one because their sum did not
-//! agree: at rest, and at 1,000 updates a second whose old versions are deleted at once. It fails when any is listed at rest. `FILES`,
-//! `RATE` and `SECONDS` in the environment change the size.
+//! `cargo bench --bench inventory` starts one directory node and four file servers with frequent inventories, and
+//! writes 100,000 small files. It prints how many copies an inventory had to list individually because their checksum
+//! differed: when idle, and at 1,000 updates per second whose old versions are deleted at once. It fails if any copy is
+//! listed when idle. `FILES`, `RATE` and `SECONDS` in the environment change the size.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
@@ -46,14 +46,14 @@ async fn main() -> ExitCode {
     let begun = Instant::now();
     let updates = stream::iter(0..rate * seconds).for_each_concurrent(CLIENTS, async |at| {
         sleep_until(begun + Duration::from_micros(at * 1_000_000 / rate)).await;
-        // A prime: all over the files, and none twice at once.
+        // A prime stride spreads the updates and avoids concurrent updates of one file.
         put("update", at * 7_919 % files).await;
     });
     measure(&cluster, rate * seconds, updates).await;
     if at_rest == 0.0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Prints a row, and gives the copies that one inventory has listed meanwhile.
+/// Runs `work`, prints a table row and returns the mean number of copies listed per inventory.
 async fn measure(cluster: &Cluster, updates: u64, work: impl Future<Output = ()>) -> f64 {
     let (begun, before) = (Instant::now(), counts(cluster).await);
     work.await;

@@ -1,9 +1,9 @@
-//! 64 listings of one user at the same time, each of which reads as much as one page may, and beside them what the
-//! leader's job asks four times a second and another user's `/stat`.
+//! Checks that 64 concurrent full-page listings by one user delay neither the leader's planning query, which runs four
+//! times a second, nor another user's `/stat`.
 //!
-//! `cargo bench --bench listings` fills a one-node cluster with directories that are shared one by one, the dearest thing
-//! there is to list, and prints how long `plan` and `stat` take without the listings and with them. It fails when they are
-//! kept waiting. `SHARED` and `SECONDS` in the environment change the size.
+//! `cargo bench --bench listings` fills a one-node cluster with individually shared directories, which are the most
+//! expensive to list. It prints the latency of `plan` and `stat` with and without the listings, and fails if they are
+//! blocked. `SHARED` and `SECONDS` in the environment change the size.
 
 #![allow(clippy::print_stdout, reason = "a benchmark's output is its purpose")]
 
@@ -25,7 +25,7 @@ use sizes::number;
 
 const LISTINGS: usize = 64;
 const WRITERS: u64 = 64;
-/// `plan` and `stat` may take this long beside the listings. On two cores they share these with a listing.
+/// Maximum p99 of `plan` and `stat` under load. On two cores they compete with a listing for the CPU.
 const LIMIT: Duration = Duration::from_millis(100);
 
 fn main() -> ExitCode {
@@ -89,7 +89,7 @@ fn took(mut times: Vec<Duration>) -> Took {
     Took { median: times[times.len() / 2], worst: times[times.len() * 99 / 100], count: times.len() }
 }
 
-/// `plan` and `stat`, each again and again with a pause of 10 ms.
+/// Times `plan` and `stat` repeatedly, with pauses of 10 ms.
 async fn measure(handle: &Handle, ada: UserId, time: Duration) -> (Took, Took) {
     let end = Instant::now() + time;
     let plans = async {
@@ -133,7 +133,7 @@ async fn signup(handle: &Handle, name: &str) -> UserId {
     }
 }
 
-/// Directories ten levels deep, each shared by itself.
+/// Creates directories ten levels deep and shares each separately.
 async fn fill(handle: &Handle, ada: UserId, shared: u64) {
     let next = Arc::new(AtomicU64::new(0));
     let writers: Vec<_> = (0..WRITERS)

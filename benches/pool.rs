@@ -18,7 +18,7 @@ const TURN: Duration = Duration::from_secs(1);
 const TURNS: u64 = 5;
 const BODY: Bytes = Bytes::from_static(&[7; 4096]);
 
-/// How many calls `at_once` callers complete in one turn.
+/// How many calls `concurrency` callers complete in one turn.
 async fn turn(at_once: usize, call: impl AsyncFn()) -> u64 {
     let began = Instant::now();
     let caller = async || {

@@ -43,7 +43,7 @@ use tokio::time::sleep;
 const MAX_READ_BYTES: u64 = 1 << 20;
 const FILL_TIME: Duration = Duration::from_secs(30);
 const MAX_FILL_BYTES: u64 = 6 << 30;
-/// Between the starts of two clients, so that their connections are not all opened at once.
+/// Delay between client starts, so that their connections are not all opened at once.
 const STAGGER: Duration = Duration::from_millis(25);
 const POLL: Duration = Duration::from_millis(100);
 
@@ -53,11 +53,10 @@ struct Scenario {
     writers: u64,
     /// The mean pause of each client between requests.
     pause_ms: u64,
-    /// The least speed of the repair of last copies, relative to the idle cluster.
+    /// The minimum speed of the repair of last copies, relative to the idle cluster.
     target: f64,
 }
 
-/// The stored files.
 #[derive(Clone, Copy)]
 struct Files {
     count: u64,

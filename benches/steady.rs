@@ -1,10 +1,9 @@
-//! Whether anything stalls: many clients at once for minutes, with snapshots, compactions and the restart of a follower in it.
+//! Looks for stalls during minutes of concurrent load that include snapshots, compactions and a follower restart.
 //!
-//! `cargo bench --bench steady` starts three directory nodes and four file servers as real processes. 64 clients make directories and
-//! write small files at the leader, one after the other, and after a third of the time a follower is ended and started again. It
-//! prints the median and the 99th percentile of each twentieth of the time and of all of it, and fails when something failed, when
-//! somebody else leads at the end, or when the 99th percentile of all is more than three times the median. `SECONDS` and `CLIENTS` in
-//! the environment change the size.
+//! `cargo bench --bench steady` starts three directory nodes and four file servers. 64 clients alternately create
+//! directories and write small files at the leader. After a third of the run a follower restarts. It prints p50 and p99
+//! for each of 20 intervals and overall. It fails if a request fails, the leader differs at the end, or the overall p99
+//! exceeds three times the median. `SECONDS` and `CLIENTS` in the environment change the size.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a benchmark's output is its purpose")]
 
@@ -24,10 +23,10 @@ use sizes::number;
 use times::Times;
 
 const PARTS: u32 = 20;
-/// As often as the median.
+/// Maximum p99, as a multiple of the median.
 const LONGEST: u64 = 3;
 
-/// Directories made, and files written.
+/// The latencies of `/mkdir` and `/write`.
 type Both = [Times; 2];
 
 fn main() -> ExitCode {

@@ -1,4 +1,4 @@
-//! A cluster of one node that runs in this process and that nobody calls.
+//! An in-process, single-node cluster without an HTTP API.
 
 use std::net::TcpListener;
 use std::path::Path;
@@ -24,7 +24,7 @@ impl PeerService for NoCalls {
 pub(crate) async fn start(dir: &Path) -> Handle {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let peer_url = format!("http://{}", listener.local_addr().expect("an address"));
-    // Nobody calls it: the node has no HTTP server here.
+    // A placeholder: the node has no HTTP server here.
     let url = "http://127.0.0.1:1".to_owned();
     let secret = ClusterSecret::parse(&secret()).expect("a secret");
     let authority = Authority::new(&secret).expect("an authority");

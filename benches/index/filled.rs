@@ -1,4 +1,4 @@
-//! A one-node cluster with the records of many files, and what commands and queries take of it without a network.
+//! A one-node cluster with the metadata of many files, for timing commands and queries without a network.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,11 +17,10 @@ use crate::alone::{propose, start};
 use crate::times::Times;
 
 pub(crate) const PASSWORD: &str = "a password for benchmarks";
-/// File servers that hold something.
 const HOLDING: u64 = 4;
 const WRITERS: u64 = 256;
 const FILES_IN_A_DIRECTORY: u64 = 1_000;
-/// Copies of one stretch of an inventory, about.
+/// Approximate number of copies in one inventory range.
 const STRETCH: u64 = 1_000;
 
 /// A cluster whose node runs in this process.
@@ -30,7 +29,7 @@ pub(crate) struct Filled {
     pub(crate) commits_a_second: f64,
     handle: Handle,
     user: UserId,
-    /// Rows of a server's death.
+    /// The most rows that a server's failure changed.
     pub(crate) rows: usize,
     pub(crate) write: Times,
     pub(crate) death: Times,
@@ -39,7 +38,7 @@ pub(crate) struct Filled {
 }
 
 impl Filled {
-    /// With so many files in `dir`, on four of so many servers.
+    /// Creates a cluster in `dir` with `files` files, stored on four of its `servers` servers.
     pub(crate) async fn new(dir: &Path, files: u64, servers: u64) -> Self {
         let handle = start(dir).await;
         let signup = command::Signup { username: "bench".to_owned(), password_hash: hash(PASSWORD) };
@@ -70,8 +69,8 @@ impl Filled {
         Self { files, commits_a_second, handle, user, rows: 0, write, death, back, inventory }
     }
 
-    /// Applies a write, the death of a server and its return to what is on the disk, and throws all of it away; and compares a
-    /// stretch of what the server holds.
+    /// Times a write, a server's failure and its return on discarded overlays, and the comparison of one inventory
+    /// range.
     pub(crate) async fn rehearse(&mut self, number: u64) {
         let (user, file, files) = (self.user, self.files + number, self.files);
         let measured = self.handle.read_local(move |store| {
@@ -85,7 +84,7 @@ impl Filled {
             let width = u128::MAX / u128::from((files * 2 / HOLDING / STRETCH).max(1));
             let after = spread(number).min(u128::MAX - width);
             let range = BlobRange { after: Some(BlobId(after)), through: Some(BlobId(after + width)) };
-            // More than there are, so that all of them are added up.
+            // Reports more copies than exist, so that the query sums all of them.
             let held = CopySum { copies: 2 * STRETCH, sum: 0 };
             let begun = Instant::now();
             let agrees = query::agrees(store, Reporter { server_id, epoch }, range, held)?;
@@ -139,7 +138,7 @@ fn write(user: UserId, file: u64, received_at: ClusterTime) -> Command {
     command::Write::new(user, at, content).into()
 }
 
-/// Ids as large blobs have them, which costs the most: anywhere in their range.
+/// An id spread over the whole range, as for large blobs. This is the most expensive distribution.
 pub(crate) fn spread(file: u64) -> u128 {
     u128::from(file + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15_F39C_C060_5CED_C835)
 }

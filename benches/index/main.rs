@@ -1,13 +1,12 @@
-//! The index lives on the disk: what many files and many file servers cost, beside few of both, in one run.
+//! Measures how the on-disk index scales with the number of files and file servers.
 //!
-//! `cargo bench --bench index` fills two one-node clusters through consensus itself (`Write` commands with the records of real
-//! files; no bytes are stored): one with ten thousand files and 4 file servers, one with a million and a thousand. Of each it
-//! prints how many commits a second that took, and what a write, the death of a file server, its return and a stretch of its
-//! inventory take, applied to what is on the disk and thrown away. Then the real program starts on both: how long until it is ready, its
-//! memory, `/stat`, commits, and pages of a directory, of all files, and by S3. The two take turns, so that whatever else the machine
-//! does falls on both. At the end the larger one's files are deleted for good, while somebody asks for what is left. It fails when
-//! a bound of the design does not hold. `ENTRIES`, `SERVERS` and `ROUNDS` in the environment change the size; `DELETE=0` leaves
-//! the end out.
+//! `cargo bench --bench index` fills two one-node clusters with `Write` commands through Raft (metadata only): one with
+//! 10,000 files and 4 file servers, the other with a million files and 1,000 servers. For each it prints the commit
+//! rate, and times dry runs of a write, a file server's failure, its return and one inventory range. It then starts the
+//! real binary on both and measures startup time, memory, `/stat`, commits, and pages of `/list`, `/all` and S3. The
+//! clusters alternate, so that background load affects them equally. Finally it permanently deletes the larger
+//! cluster's files under concurrent reads. It fails if a design limit is exceeded. `ENTRIES`, `SERVERS` and `ROUNDS` in
+//! the environment change the size; `DELETE=0` skips the deletion.
 
 #![allow(clippy::print_stdout, reason = "a benchmark's output is its purpose")]
 
@@ -32,12 +31,13 @@ const FEW: u64 = 4;
 const REHEARSALS: u64 = 2_000;
 
 const MEMORY_LIMIT: u64 = 500 << 20;
-/// Files a second.
+/// In files per second.
 const DELETIONS_LIMIT: f64 = 5_000.0;
 const READY_LIMIT: Duration = Duration::from_secs(5);
-/// Of the death of a server: its own, the ring's, the clock's, how many take files, and what tells of losses.
+/// Rows that a server's failure may change: the server, the ring, the clock, the count of writable servers and the loss
+/// signal.
 const ROWS_LIMIT: usize = 5;
-/// What takes next to no time may take so much longer than in the small cluster, in microseconds.
+/// Absolute tolerance when very fast operations are compared with the small cluster.
 const NOISE: u64 = 50;
 
 fn main() -> ExitCode {
@@ -86,7 +86,7 @@ async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
         ("a death takes at most twice as long", is_alike(small.death.percentile(50), big.death.percentile(50))),
     ];
     drop(clusters);
-    // It checks all that it counts, which takes a quarter of an hour where there are a million.
+    // Only the small cluster: `inspect` verifies every row, which takes 15 minutes for a million files.
     let rows = inspect(&dirs[0].path().join("data")).expect("it can be read").rows;
     println!("{:.2} rows a file", rows as f64 / SMALL as f64);
 
@@ -139,7 +139,7 @@ async fn run(sizes: [(u64, u64); 2], rounds: u64, deletes: bool) -> ExitCode {
     if bounds.iter().all(|(_, holds)| *holds) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// In microseconds.
+/// Whether `big` is at most twice `small`, or within noise of it. Both are in microseconds.
 const fn is_alike(small: u64, big: u64) -> bool {
     big <= 2 * small || big <= small + NOISE
 }

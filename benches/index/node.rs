@@ -1,4 +1,4 @@
-//! The real program on the data directory of a filled cluster.
+//! Runs the real binary on the data directory of a filled cluster.
 
 use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
@@ -11,7 +11,7 @@ use crate::filled::{PASSWORD, directory_of, path_of, spread};
 use crate::times::Times;
 
 const CLIENTS: u64 = 4;
-/// Of one round.
+/// `/stat` requests per round.
 const STATS: u64 = 2_000;
 const PAGES: u64 = 20;
 const COMMITS: u64 = 200;
@@ -30,7 +30,7 @@ fn configuration([http, peer, s3]: [u16; 3]) -> String {
     )
 }
 
-/// One node, and what was measured of it.
+/// A node process and its measurements.
 pub(crate) struct Node {
     pub(crate) entries: u64,
     url: String,
@@ -42,7 +42,7 @@ pub(crate) struct Node {
     s3: Option<(rusty_s3::Bucket, rusty_s3::Credentials)>,
     pub(crate) stat: Times,
     pub(crate) commit: Times,
-    /// Pages of a directory, of all files, of keys by S3, and of those with a delimiter.
+    /// Page latencies of `/list`, `/all`, S3 listings, and S3 listings with a delimiter.
     pub(crate) pages: [Times; 4],
     asked: u64,
     dir: tempfile::TempDir,
@@ -77,8 +77,8 @@ impl Node {
         Self { entries, url, s3_url, child, ready, http, token, s3: None, stat, commit, pages, asked: 0, dir }
     }
 
-    /// Waits until the compactions that the filling left behind are done: they take both cores of a small machine, and
-    /// are not what is measured.
+    /// Waits for the compactions after the fill, which occupy both cores of a small machine and would distort the
+    /// results. Returns `false` after two minutes.
     pub(crate) async fn settles(&self) -> bool {
         for _ in 0..120 {
             let before = self.cpu_ticks();
@@ -104,7 +104,7 @@ impl Node {
         self.token = login["token"].as_str().expect("a token").to_owned();
     }
 
-    /// For the bucket that all files are in.
+    /// Creates an access key for the bucket that holds all files.
     pub(crate) async fn make_key(&mut self) {
         let body = serde_json::json!({"name": "bench", "permission": "read"});
         let answer = self.http.post(format!("{}/keys", self.url)).bearer_auth(&self.token).json(&body).send().await;
@@ -115,12 +115,11 @@ impl Node {
         self.s3 = Some((bucket, rusty_s3::Credentials::new(half("access_key"), half("secret_key"))));
     }
 
-    /// Forgets what was measured.
     pub(crate) fn forget(&mut self) {
         [&mut self.stat, &mut self.commit].into_iter().chain(&mut self.pages).for_each(Times::clear);
     }
 
-    /// Asks for files, for pages from anywhere on, and makes directories.
+    /// Times one round of listings from scattered positions, `/mkdir` and `/stat`.
     pub(crate) async fn round(&mut self) {
         for at in 0..PAGES {
             let behind = self.any(self.asked + at);
@@ -155,14 +154,14 @@ impl Node {
         self.asked += STATS;
     }
 
-    /// One of the files.
+    /// Maps `number` to a pseudorandom file.
     fn any(&self, number: u64) -> u64 {
         (spread(number) >> 64) as u64 % self.entries
     }
 
     async fn get(&self, url: &str) -> Duration {
         let (request, begun) = (self.http.get(url), Instant::now());
-        // A page by S3 is signed in its url.
+        // S3 URLs are presigned.
         let request = if url.contains("X-Amz") { request } else { request.bearer_auth(&self.token) };
         let answer = request.send().await.expect("an answer");
         assert_eq!(answer.status(), 200, "{url}");
@@ -170,7 +169,7 @@ impl Node {
         begun.elapsed()
     }
 
-    /// The bucket itself, asked for its keys.
+    /// A presigned URL that lists the keys following file number `after`.
     fn s3_page(&self, behind: u64, delimiter: Option<&str>) -> String {
         let (bucket, key) = self.s3.as_ref().expect("there is a key");
         let mut list = GetObject::new(bucket, Some(key), "");
@@ -182,7 +181,7 @@ impl Node {
         list.sign(Duration::from_secs(60)).into()
     }
 
-    /// Deletes all files for good, and says how many a second are gone. Somebody else asks for the root meanwhile.
+    /// Permanently deletes all files while timing `/stat` of the root. Returns the files deleted per second.
     pub(crate) async fn delete_all(&self) -> f64 {
         let get = async |call: &str| {
             let answer = self.http.get(format!("{}{call}", self.url)).bearer_auth(&self.token).send().await;
@@ -206,7 +205,7 @@ impl Node {
         rate
     }
 
-    /// What the state takes on the disk.
+    /// The total size of the state's SST files.
     pub(crate) fn bytes(&self) -> u64 {
         let mut left = vec![self.dir.path().join("data/state")];
         let mut bytes = 0;

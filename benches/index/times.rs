@@ -1,4 +1,4 @@
-//! How long something took, again and again.
+//! Latency samples and their percentiles.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,7 +23,7 @@ impl Times {
         self.0.len()
     }
 
-    /// In microseconds; 0 where nothing was measured.
+    /// Returns the percentile in microseconds, or 0 without samples.
     pub(crate) fn percentile(&self, percent: usize) -> u64 {
         let mut sorted = self.0.clone();
         sorted.sort_unstable();

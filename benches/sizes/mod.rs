@@ -1,6 +1,6 @@
-//! The sizes of a benchmark.
+//! Benchmark sizes from the environment.
 
-/// What that variable of the environment says.
+/// The environment variable `name` as a number, or `default` if it is unset or invalid.
 pub(crate) fn number(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }

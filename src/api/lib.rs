@@ -29,12 +29,12 @@ use ringmaster_listener::{Lease, Origin};
 /// The routers that a directory node serves.
 pub const ROUTERS: Routers = Routers { users, s3: s3::router, members: members::router };
 
-/// What answers at the users' port.
+/// The router of the users' port.
 fn users(node: App) -> Router {
     http::router(node.clone()).merge(dav::router(node))
 }
 
-/// What the listener has told of the connection that a request came by.
+/// Collects the connection details that the listener has attached to a request.
 pub(crate) fn connection(extensions: &Extensions) -> Connection {
     Connection {
         lease: extensions.get::<Lease>().cloned(),

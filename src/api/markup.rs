@@ -1,8 +1,8 @@
-//! Text in documents: XML for WebDAV, and pages for people.
+//! Escapes text for XML and HTML.
 
 use std::borrow::Cow;
 
-/// Text as it stands in a document, also between quotes. What no document may have is left out.
+/// Escapes text for use in an element or a double-quoted attribute. Characters that XML forbids are dropped.
 pub(super) fn escaped(text: &str) -> Cow<'_, str> {
     if text.chars().all(|char| is_allowed(char) && !matches!(char, '<' | '>' | '&' | '"' | '\r')) {
         return Cow::Borrowed(text);
@@ -21,7 +21,7 @@ pub(super) fn escaped(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
-/// XML 1.0, section 2.2.
+/// Whether XML 1.0 (section 2.2) allows the character.
 pub(super) fn is_allowed(char: char) -> bool {
     matches!(char, '\t' | '\n' | '\r' | ' '..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' | '\u{10000}'..)
 }

@@ -5,7 +5,7 @@
 
 use ringmaster_domain::response::Stat;
 
-/// What the HTTP API and the S3 API store when a client sends no type.
+/// The types that the HTTP API and the S3 API store when a client sends none.
 const UNSPECIFIED: [&str; 2] = ["application/octet-stream", "binary/octet-stream"];
 
 /// The media type of a file, or `None` for a directory.

@@ -9,7 +9,7 @@ use roxmltree::{Document, Node, ParsingOptions};
 
 /// The deepest nesting of elements: twice what the value of a WebDAV property may have.
 const MAX_DEPTH: usize = 64;
-/// The characters of a name or of the parser's message that an error repeats.
+/// Maximum characters of a name or a parser message to quote in an error.
 const MAX_QUOTED: usize = 120;
 
 /// Bounds the parser's time and memory.

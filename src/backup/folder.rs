@@ -14,17 +14,17 @@ use super::sync_dir;
 use ringmaster_domain::BlobId;
 use ringmaster_platform::fs::{self, File, TryLockError};
 
-/// Names in `tmp/`; the others there are of blobs.
+/// File names in `tmp/`. The other files there are named after blob ids.
 const INDEX: &str = "index";
 const WHOLE: &str = "whole";
 
-/// What lies in a folder of backups, and what a broken-off one may have left. A disk of its own has `lost+found`, too.
+/// The entries of a backup folder, including after an interrupted backup. A dedicated disk also has `lost+found`.
 const NAMES: [&str; 7] = ["backup.json", "blobs", "indexes", "latest", LOCK, READERS, "tmp"];
-/// The mode of the folders: they hold everybody's files.
+/// The folders are private because they hold all users' files.
 const PRIVATE: u32 = 0o700;
 /// Locked by the one process that writes.
 const LOCK: &str = "lock";
-/// Locked by those that read, together, and by a sweep alone: what is being read must not vanish.
+/// Readers take a shared lock and a sweep an exclusive one, so that no file vanishes while it is read.
 const READERS: &str = "readers";
 
 /// A folder with the backups of one cluster.
@@ -34,20 +34,19 @@ pub struct Folder {
     _lock: Option<File>,
 }
 
-/// What a blob's file in the folder is like.
+/// Whether the backup folder holds a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fetched {
-    /// One of the right size is there.
+    /// A file of the right size exists.
     Already,
     Missing,
 }
 
 impl Folder {
-    /// Opens a folder to read from. Nobody removes old backups from it meanwhile, unless it is on a medium that takes no
-    /// locks.
+    /// Opens a folder for reading, and blocks the removal of old backups if the medium supports locks.
     ///
     /// # Errors
-    /// When it is none, or old backups are just being removed.
+    /// If `root` is not a backup folder, or old backups are being removed.
     pub fn open(root: &Path) -> anyhow::Result<Self> {
         let folder = Self { root: root.to_owned(), _lock: None };
         if !fs::is_file(folder.label_path()) || !fs::is_dir(folder.indexes()) {
@@ -62,16 +61,16 @@ impl Folder {
         Ok(Self { _lock: lock, ..folder })
     }
 
-    /// Whether there is a backup, or the beginning of one.
+    /// Whether `root` is a backup folder, possibly with an unfinished backup.
     pub fn is_one(root: &Path) -> bool {
         fs::exists(root.join("backup.json")) || fs::is_dir(root.join("indexes"))
     }
 
-    /// Opens a folder to write into, or makes it, readable by its owner alone: it holds everybody's files. What a broken
-    /// backup left half-written is removed.
+    /// Opens or creates a folder for writing. Only its owner may read it, because it holds all users' files. Temporary
+    /// files of an interrupted backup are removed.
     ///
     /// # Errors
-    /// When it holds anything else than backups, another backup runs there, or it cannot be written.
+    /// If the folder holds unrelated files, is in use by another backup, or cannot be written.
     pub fn create(root: &Path) -> anyhow::Result<Self> {
         let cannot = || format!("cannot write to the folder {}", root.display());
         match fs::read_dir(root) {
@@ -110,7 +109,7 @@ impl Folder {
         for entry in fs::read_dir(root.join("tmp")).with_context(cannot)? {
             let entry = entry.with_context(cannot)?;
             let name = entry.file_name();
-            // Nothing that somebody else may have put there.
+            // Remove only the files that a backup creates.
             if name.to_str().is_some_and(|name| name == INDEX || name == WHOLE || BlobId::parse(name).is_some()) {
                 fs::remove_file(entry.path()).with_context(cannot)?;
             }
@@ -120,12 +119,12 @@ impl Folder {
         Ok(Self { root: root.to_owned(), _lock: Some(lock) })
     }
 
-    /// Where a blob is put together.
+    /// The temporary path for downloading a blob.
     pub fn temporary_blob(&self, blob: BlobId) -> PathBuf {
         self.temporary(&blob.to_string())
     }
 
-    /// Where an index is put together.
+    /// The temporary path for downloading an index.
     pub fn temporary_index(&self) -> PathBuf {
         self.temporary(INDEX)
     }
@@ -151,7 +150,7 @@ impl Folder {
         }
     }
 
-    /// Gives a blob that is whole and on the disk its name.
+    /// Renames a complete, synced blob into place.
     ///
     /// # Errors
     /// When it cannot be renamed.
@@ -180,8 +179,8 @@ impl Folder {
         }
     }
 
-    /// Ends a backup: with this, and not before, the index counts. An index of the same log entry is replaced only if it
-    /// has the same rows; otherwise it is renamed.
+    /// Commits a backup by renaming its index into place. An existing index of the same log entry is replaced only if
+    /// it has the same rows; otherwise it is moved aside.
     ///
     /// # Errors
     /// As [`Self::check_order`], and when the disk fails.
@@ -223,10 +222,11 @@ impl Folder {
         Ok(found)
     }
 
-    /// The newest one. The folder and the file `latest` must agree: one that is gone is told, and not passed over.
+    /// The newest index. It is checked against the file `latest`, so that a missing index is reported instead of
+    /// skipped.
     ///
     /// # Errors
-    /// When there is none, or `latest` names another.
+    /// If there is no index, or `latest` names a missing one.
     pub fn latest(&self) -> anyhow::Result<PathBuf> {
         let path = self.root.join("latest");
         let mut all = self.list()?;
@@ -234,7 +234,7 @@ impl Folder {
         let newest = newest.with_context(|| {
             format!("{} contains no completed backup: run `ringmaster backup` again", self.root.display())
         })?;
-        // A crash between the two renames leaves an index that is newer than `latest` says, and whole.
+        // A crash between the two renames leaves a complete index that is newer than `latest` says.
         let known = match read_text(&path) {
             Ok(text) => {
                 let named = self.indexes().join(text.trim_end_matches('\n'));
@@ -258,7 +258,7 @@ impl Folder {
     /// The index of one log entry.
     ///
     /// # Errors
-    /// When there is none.
+    /// If that entry has no index.
     pub fn of_entry(&self, wanted: u64) -> anyhow::Result<PathBuf> {
         let all = self.list()?;
         let found = all.iter().find(|path| log_entry(path) == Some(wanted)).cloned();
@@ -268,7 +268,7 @@ impl Folder {
         })
     }
 
-    /// The folders that blobs lie in. What else somebody has put beside them is passed over.
+    /// The subfolders that hold blobs. Unrelated entries are skipped.
     fn blob_dirs(&self) -> anyhow::Result<Vec<PathBuf>> {
         let blobs = self.blobs();
         let cannot = || format!("cannot read {}", blobs.display());
@@ -313,12 +313,11 @@ fn index_name(applied_index: u64) -> String {
     format!("{applied_index:020}.idx")
 }
 
-/// Which log entry an index is of, by its name.
+/// Parses the log index from the name of an index file.
 pub(super) fn log_entry(index: &Path) -> Option<u64> {
     index.file_stem()?.to_str()?.parse().ok()
 }
 
-/// A file to be locked.
 fn private(path: &Path) -> anyhow::Result<File> {
     fs::open_private(path).with_context(|| format!("cannot write {}", path.display()))
 }

@@ -1,4 +1,4 @@
-//! The form of an index: a stream that can be written without knowing its end and read without holding it.
+//! The format of an index: a stream that can be written without knowing its length and read without loading all of it.
 //!
 //! ```text
 //! magic 8 | frame … | end of the file
@@ -8,9 +8,9 @@
 //! kind 3    the trailer: rows 8 | files 8 | SHA-256 of all bytes before this frame, 32; the last frame
 //! ```
 //!
-//! Integers are big-endian. Blocks come in the order of the tables and of their keys, and a block is of one table, so
-//! that a reader can find a row again by where its block is. The CRC says which block is bad; the SHA-256 is the
-//! index's name for a restore, and covers what a CRC of each block cannot: a block that is missing or comes twice.
+//! Integers are big-endian. Blocks are sorted by table and key, and each holds rows of one table, so that a reader can
+//! locate a row by its block. The CRC identifies a corrupt block. The SHA-256 identifies the index during a restore,
+//! and also detects missing or duplicated blocks.
 
 use std::io::{ErrorKind, Read};
 
@@ -25,27 +25,27 @@ pub(super) const MAGIC: &[u8; 8] = b"RMindex1";
 pub(super) const HEAD: u8 = 1;
 pub(super) const BLOCK: u8 = 2;
 pub(super) const TRAILER: u8 = 3;
-/// The version of the form that this program writes, and the only one that it reads.
+/// The format version that this release writes, and the only one that it reads.
 const FORMAT: u32 = 1;
-/// Blocks are closed when they have so many bytes.
+/// A block is closed once it reaches this size.
 const BLOCK_BYTES: usize = 64 * 1024;
-/// The longest frame that a reader takes: a block with a row of the largest size behind it.
+/// The longest frame that a reader accepts: a full block plus a row of the maximum size.
 const MAX_FRAME_BYTES: usize = 4 << 20;
 /// Rows that are read from the store at once.
 const PAGE: usize = 256;
 
-/// What an index is of.
+/// Identifies the cluster and the state that an index captures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
     pub format: u32,
     pub cluster_id: String,
     pub cluster_name: String,
-    /// The log entry up to which it has everything.
+    /// The last log entry that the index includes.
     pub applied_index: u64,
     pub schema_version: u64,
-    /// By the node's wall clock, for people to see.
+    /// Unix milliseconds by the node's wall clock; for display only.
     pub taken_at_wall_ms: u64,
-    /// The release that wrote it.
+    /// The release that wrote the index.
     pub release: String,
 }
 
@@ -70,7 +70,7 @@ impl Head {
     }
 }
 
-/// What an index ends with.
+/// The totals and digest at the end of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Trailer {
     pub(super) rows: u64,
@@ -78,11 +78,11 @@ pub(super) struct Trailer {
     pub(super) sha256: Sha256,
 }
 
-/// Writes the index of a state, piece by piece, to `sink`. The marks of consensus (keys of `Meta` that start with
-/// `raft.`) are left out: they tell of one node's log.
+/// Streams the index of `store` to `sink`. Raft metadata (keys of `Meta` that start with `raft.`) is omitted, because
+/// it describes one node's log.
 ///
 /// # Errors
-/// When the storage fails, and the sink's own.
+/// If the storage or the sink fails.
 pub fn write_index(
     store: &dyn ReadStore,
     head: &Head,
@@ -159,7 +159,7 @@ fn length(bytes: &[u8]) -> [u8; 4] {
     u32::try_from(bytes.len()).expect("rows are far shorter than 4 GiB").to_be_bytes()
 }
 
-/// Reads frames one after another and sums up what it reads.
+/// Reads frames sequentially and hashes the bytes read.
 pub(super) struct Frames<R> {
     from: R,
     hash: Hasher,
@@ -167,17 +167,17 @@ pub(super) struct Frames<R> {
     pub(super) offset: u64,
 }
 
-/// A frame that its CRC says is whole.
+/// A frame with a valid CRC.
 pub(super) struct Frame {
     pub(super) kind: u8,
     pub(super) payload: Vec<u8>,
-    /// Of all that came before it.
+    /// The digest of all bytes before this frame.
     pub(super) sha256_before: Sha256,
 }
 
 impl<R: Read> Frames<R> {
     /// # Errors
-    /// With a sentence, where it is no index.
+    /// A description, if the input is not an index.
     pub(super) fn open(mut from: R) -> Result<Self, String> {
         let mut magic = [0; 8];
         fill(&mut from, &mut magic)?;
@@ -190,7 +190,7 @@ impl<R: Read> Frames<R> {
     }
 
     /// # Errors
-    /// With a sentence, where it is cut short or its bytes are not what was written.
+    /// A description, if the frame is truncated or corrupt.
     pub(super) fn next(&mut self) -> Result<Frame, String> {
         let sha256_before = self.hash.clone().finish();
         let (mut size, at) = ([0; 4], self.offset);
@@ -214,7 +214,7 @@ impl<R: Read> Frames<R> {
     }
 
     /// # Errors
-    /// Where anything follows.
+    /// If there is trailing data.
     pub(super) fn end(mut self) -> Result<(), String> {
         match self.from.read(&mut [0]) {
             Ok(0) => Ok(()),
@@ -244,7 +244,7 @@ pub(super) fn read_head(frame: &Frame) -> Result<Head, String> {
         ));
     }
     if head.schema_version > Schema::NEWEST.0 {
-        // Fields that are not known here would be lost without a word.
+        // Unknown fields would be lost silently.
         return Err(format!(
             "its rows have schema {}, but this release supports only schema {}: use release {} or later",
             head.schema_version,

@@ -1,9 +1,9 @@
-//! An index on disk as a store to read from, in bounded memory.
+//! Presents an index file as a read-only store, in bounded memory.
 //!
-//! Opening reads the whole file once, checks every sum, and keeps the first key and the place of each block: about a
-//! hundred bytes for 64 KiB of rows, 50 MB for the index of a hundred million files. Rows are then read by block, with a
-//! few blocks kept. Loading the rows into a database of their own was the other way; it writes the index once more, needs
-//! as much disk again, and `check` asks mostly for rows that are near one another.
+//! Opening reads the file once, verifies every checksum, and records the first key and offset of each block: about 100
+//! bytes per 64 KiB of rows, or 50 MB for a hundred million files. Rows are then read by block, through a small cache.
+//! Loading them into a database would rewrite the index and double its disk space, while `check` mostly reads
+//! neighbouring rows.
 
 use std::collections::VecDeque;
 use std::io::BufReader;
@@ -21,17 +21,17 @@ use ringmaster_domain::store::Row;
 use ringmaster_domain::{ContentId, Fault, FileId, ReadStore, Scope, Sha256, Table};
 use ringmaster_platform::fs::{self, File};
 
-/// Blocks that are kept: 16 MiB.
+/// 16 MiB of blocks.
 const KEPT: usize = 256;
 
-/// An index whose sums are right.
+/// An open index with verified checksums.
 pub struct Index {
     path: PathBuf,
     file: File,
     pub head: Head,
     pub sha256: Sha256,
     pub rows: u64,
-    /// Whose bytes belong to the backup.
+    /// The number of extents whose data belongs to the backup.
     pub extents: u64,
     blocks: Vec<Block>,
     kept: Mutex<VecDeque<(usize, Arc<Vec<Row>>)>>,
@@ -40,14 +40,14 @@ pub struct Index {
 struct Block {
     table: Table,
     first: Box<[u8]>,
-    /// Of its frame.
+    /// The file offset of the block's frame.
     offset: u64,
     length: usize,
 }
 
 impl Index {
     /// # Errors
-    /// When it cannot be read, or is not what was written. The message names the file and says what to do.
+    /// If the file is unreadable or corrupt. The message names the file and says what to do.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
         let file = fs::open_file(path).with_context(|| format!("cannot read {}", path.display()))?;
         let index = Self::read(path, file)?;
@@ -98,7 +98,7 @@ impl Index {
     /// Calls `visit` for every row of a table, in order.
     ///
     /// # Errors
-    /// When the index cannot be read, and the visitor's own.
+    /// If the index cannot be read, or `visit` fails.
     pub fn each(&self, table: Table, mut visit: impl FnMut(&[u8], &[u8]) -> anyhow::Result<()>) -> anyhow::Result<()> {
         for (position, _) in self.blocks.iter().enumerate().filter(|(_, block)| block.table == table) {
             for (key, value) in self.block(position)?.iter() {
@@ -124,7 +124,7 @@ impl Index {
     /// Calls `visit` for every extent, with its content's id.
     ///
     /// # Errors
-    /// As [`Index::each`].
+    /// As [`Self::each`].
     pub fn each_extent(&self, mut visit: impl FnMut(ContentId, Extent) -> anyhow::Result<()>) -> anyhow::Result<()> {
         let mut backed_up = BackedUp::default();
         for table in [Table::Contents, Table::Extents] {
@@ -139,7 +139,7 @@ impl Index {
     /// Calls `visit` for every version of a file, current and old, that has a content. Delete markers have none.
     ///
     /// # Errors
-    /// As [`Index::each`].
+    /// As [`Self::each`].
     pub fn each_version(
         &self,
         mut visit: impl FnMut(FileId, &FileVersion, bool) -> anyhow::Result<()>,
@@ -165,8 +165,8 @@ impl Index {
             return Ok(found.1);
         }
         let block = &self.blocks[position];
-        // It was checked when the index was opened; a disk that has changed its mind since is found by the parser or
-        // by the check that asked.
+        // The block was verified when the index was opened. Later corruption is left to the parser and the caller's
+        // checks.
         let mut bytes = vec![0; block.length];
         let read = self.file.read_exact_at(&mut bytes, block.offset + 5);
         read.map_err(|error| Fault(format!("cannot read {}: {error}", self.path.display())))?;
@@ -177,7 +177,7 @@ impl Index {
         Ok(rows)
     }
 
-    /// The block in which `key` is, if it is anywhere.
+    /// The only block that can contain `key`.
     fn block_for(&self, table: Table, key: &[u8]) -> Option<usize> {
         let after = self.blocks.partition_point(|block| (place(block.table), &block.first[..]) <= (place(table), key));
         let at = after.checked_sub(1)?;
@@ -193,7 +193,7 @@ fn block_of(frame: &Frame) -> Result<(Table, Vec<Row>), String> {
     if rows.is_sorted_by(|a, b| a.0 < b.0) { Ok((table, rows)) } else { Err("its rows are not in order".to_owned()) }
 }
 
-/// Where a table is in an index.
+/// The position of a table in an index's order.
 fn place(table: Table) -> usize {
     Table::KNOWN.iter().position(|known| *known == table).unwrap_or(usize::MAX)
 }

@@ -1,5 +1,5 @@
-//! The backup format: an index of all rows, and a folder of indexes and blobs. A directory node writes an index; the command
-//! line fetches, verifies and restores it. This crate uses no network. Start with [`Folder`].
+//! The backup format: an index of all rows, and a folder of indexes and blobs. A directory node writes an index; the
+//! command line fetches, verifies and restores it. This crate uses no network. Start with [`BackupFolder`].
 //!
 //! ```text
 //! DIR/backup.json              the cluster that was backed up, and whether the backups are index-only
@@ -38,7 +38,7 @@ use anyhow::Context;
 
 use ringmaster_platform::fs::File;
 
-/// What to do about a damaged backup: said wherever one is found.
+/// The advice appended to every error about a damaged backup.
 pub const ADVICE: &str = "if the cluster is still running, back up again with `ringmaster backup --check` (if the \
     file is an index, move it aside first). Otherwise restore from another copy of this folder, restore an older \
     backup (`--index N`, see `ringmaster verify`), or skip the damaged files (`--without-damaged`)";

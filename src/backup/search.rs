@@ -38,7 +38,7 @@ pub type BlobRanges = Vec<(PathBuf, Range<u64>)>;
 pub struct ExtentMatches {
     /// One item for each wanted extent.
     pub found: Vec<Option<BlobRanges>>,
-    /// The damaged blobs and indexes that were skipped, in words.
+    /// Descriptions of the damaged blobs and indexes that were skipped.
     pub damage: BTreeSet<String>,
 }
 

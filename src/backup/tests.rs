@@ -1,4 +1,4 @@
-//! The form of an index, and what is done about a damaged one.
+//! The format of a backup's index, and the handling of a damaged one.
 
 use std::fs;
 
@@ -180,7 +180,7 @@ fn an_index_of_a_newer_schema_is_refused() {
     assert!(error.contains("use release"), "{error}");
 }
 
-/// What a restore reads may have lain anywhere.
+/// The input of a restore is untrusted.
 #[test]
 fn an_index_that_is_bent() {
     let mut store = MemoryStore::new();
@@ -212,7 +212,7 @@ fn an_index_that_is_bent() {
             read(&frame);
         }
     });
-    // As if their checksums were right.
+    // Also try malformed payloads as if their checksums were valid.
     let kinds: Vec<u8> = payloads.iter().map(|(kind, _)| *kind).collect();
     let payloads: Vec<Vec<u8>> = payloads.into_iter().map(|(_, payload)| payload).collect();
     try_bytes(&payloads, |bytes| {
@@ -222,7 +222,7 @@ fn an_index_that_is_bent() {
     });
 }
 
-/// Lands a backup of `store` at log entry `entry`.
+/// Writes a backup of `store` at log entry `entry`.
 fn land(folder: &Folder, store: &MemoryStore, entry: u64) -> anyhow::Result<std::path::PathBuf> {
     let mut bytes = Vec::new();
     write_index(store, &Head { applied_index: entry, ..head() }, &mut |piece| {

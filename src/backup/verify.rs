@@ -1,4 +1,4 @@
-//! Whether a backup is whole: the sums of its indexes, the state machine's invariants, and the digest of every blob.
+//! Verifies a backup: the checksums of its indexes, the state machine's invariants, and the digest of every blob.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
@@ -17,19 +17,19 @@ use ringmaster_domain::{BlobId, ContentId, FileId, Sha256, check, query};
 use ringmaster_platform::fs;
 use ringmaster_platform::hashing::Hasher;
 
-/// Ids of blobs that are known to be right: beyond so many a blob that several indexes name is read again.
+/// Limit on cached ids of verified blobs. Beyond it, a blob that several indexes share is read again.
 const REMEMBERED: usize = 4_000_000;
 
-/// Faults that are kept by name, a few megabytes of them; what is beyond these is counted.
+/// Maximum number of faults listed individually: a few megabytes. Further faults are only counted.
 pub const MAX_NAMED: usize = 10_000;
 
-/// A file whose bytes a backup has not, or not as they were written.
+/// A file whose data is missing or corrupt in a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct FileFault {
     pub file_id: u64,
     /// `OWNER:/PATH` at the moment of the backup.
     pub path: String,
-    /// What is wrong, in words.
+    /// A description of the fault.
     pub detail: String,
 }
 
@@ -48,14 +48,14 @@ impl fmt::Display for FileFault {
     }
 }
 
-/// How far work over the files of an index is, for whoever looks on.
+/// Progress counters for a scan of an index's files.
 #[derive(Debug, Default)]
 pub struct Seen {
     pub files: AtomicU64,
     pub bytes: AtomicU64,
 }
 
-/// What is right about an index, and what is not.
+/// The result of verifying one index.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verified {
     pub index: PathBuf,
@@ -67,29 +67,30 @@ pub struct Verified {
     pub sha256: String,
     pub rows: u64,
     pub extents: u64,
-    /// Of all blobs that it names.
+    /// The total size of the referenced blobs.
     pub bytes: u64,
-    /// What `domain::check` finds; empty where all is well.
+    /// The invariant violations that `domain::check` found.
     pub violations: Vec<String>,
-    /// Files whose bytes are missing or not what was written; the first [`MAX_NAMED`].
+    /// The first [`MAX_LISTED_FAULTS`] files with missing or corrupt data.
     pub faults: Vec<FileFault>,
-    /// How many files and old versions of files these are.
+    /// The total number of affected files and old versions.
     pub damaged_files: u64,
-    /// Those of them that lack only data which the cluster had written off. They are no fault of the backup.
+    /// How many of `damaged_files` lack only data that the cluster had written off, which is no fault of the backup.
     pub written_off_files: u64,
-    /// The contents whose bytes those are.
+    /// The contents with missing or corrupt data.
     #[serde(skip)]
     pub damaged: BTreeSet<ContentId>,
 }
 
-/// Blobs that were found right, so that those of several indexes are read once.
+/// Caches verified blobs, so that a blob shared by several indexes is read once.
 #[derive(Default)]
 pub struct Named(HashSet<BlobId>);
 
-/// Reads every blob that an index names, unless the backup is index-only. Blobs that are missing or damaged are told in what it returns.
+/// Reads every blob that an index references, unless the backup is index-only. The result lists missing and damaged
+/// blobs.
 ///
 /// # Errors
-/// When the index itself is not what was written. The message names it and says what to do.
+/// If the index itself is corrupt. The message names it and says what to do.
 pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Seen) -> anyhow::Result<Verified> {
     let path = index.path();
     folder.belongs(&index.head)?;
@@ -158,13 +159,14 @@ pub fn verify_index(folder: &Folder, index: &Index, known: &mut Named, seen: &Se
 /// The contents of which a backup lacks bytes.
 #[derive(Debug, Default)]
 pub struct MissingData {
-    /// With the reason.
+    /// Contents that were not written off, each with the reason why its data is missing.
     pub unexpected: BTreeMap<ContentId, String>,
     pub written_off: BTreeSet<ContentId>,
 }
 
 impl MissingData {
-    /// As [`name_faults`], with the unexpected faults first. The last number counts the files that lack only written-off data.
+    /// As [`list_faults`], with the unexpected faults first. The last number counts the files that lack only
+    /// written-off data.
     ///
     /// # Errors
     /// When the index cannot be read.
@@ -182,8 +184,8 @@ impl MissingData {
     }
 }
 
-/// The files that name damaged contents, the first [`MAX_NAMED`] by their names, and how many there are. An old version is
-/// told as its file. A patched version is damaged if any of its sources is.
+/// Returns the first [`MAX_LISTED_FAULTS`] files that reference damaged contents, and their total number. An old
+/// version is reported under its file's path. A patched version is damaged if any of its sources is.
 ///
 /// # Errors
 /// When the index cannot be read.

@@ -1,4 +1,4 @@
-//! The extents and contents of an index, one after another, for work that waits for the network.
+//! Streams the extents and contents of an index to asynchronous consumers.
 
 use std::sync::Arc;
 
@@ -9,33 +9,33 @@ use ringmaster_domain::rows::Extent;
 use ringmaster_domain::{BlobId, ContentId, Sha256, Table, restored};
 use ringmaster_platform::task;
 
-/// An extent as an index has it.
+/// An extent of an index, with its content's id.
 #[derive(Clone, Debug)]
 pub struct NamedExtent {
     pub content_id: ContentId,
     pub extent: Extent,
 }
 
-/// A content as an index has it.
+/// A content of an index, with its blobs.
 #[derive(Clone, Debug)]
 pub struct NamedContent {
     pub content_id: ContentId,
-    /// Its row.
+    /// The encoded row.
     pub row: Vec<u8>,
     pub size: u64,
-    /// Nothing where the bytes came in parts.
+    /// `None` for a multipart upload.
     pub sha256: Option<Sha256>,
-    /// In the order of its bytes.
+    /// The blobs in offset order.
     pub blobs: Vec<BlobId>,
 }
 
-/// Reads the extents on a thread for blocking work, at most `ahead` before they are asked for. The last one may be an
-/// error. It ends early when the receiver is dropped.
+/// Reads the extents on a blocking thread, buffering at most `read_ahead`. The last item may be an error. Reading stops
+/// when the receiver is dropped.
 pub fn extents(index: Arc<Index>, ahead: usize) -> mpsc::Receiver<anyhow::Result<NamedExtent>> {
     walk(ahead, move |give| index.each_extent(|content_id, extent| give(NamedExtent { content_id, extent })))
 }
 
-/// The same for the contents.
+/// Streams the contents, as `extents` does for the extents.
 pub fn contents(index: Arc<Index>, ahead: usize) -> mpsc::Receiver<anyhow::Result<NamedContent>> {
     walk(ahead, move |give| {
         index.each(Table::Contents, |key, value| match restored::blobs(&*index, key, value)? {
@@ -56,7 +56,7 @@ fn walk<T: Send + 'static>(
     task::spawn_blocking(move || {
         let give = |found| sender.blocking_send(Ok(found)).map_err(|_| anyhow::anyhow!("the reader has stopped"));
         if let Err(error) = walk(&give) {
-            // Whoever has gone has no use for it.
+            // The receiver may be gone.
             let _ = sender.blocking_send(Err(error));
         }
     });

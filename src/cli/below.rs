@@ -1,4 +1,4 @@
-//! What is below a directory of the cluster, one entry after another, as `walk` has it for this machine.
+//! Walks a directory tree in the cluster. `walk` does the same for local directories.
 
 use std::pin::Pin;
 
@@ -11,30 +11,29 @@ use ringmaster_protocol::api::{Kind, Stat};
 
 type Entries = BoxStream<'static, Result<Stat, ClientError>>;
 
-/// A walk in depth, in the order of the names. It holds a page a level, however many entries there are.
+/// A depth-first walk in name order. It holds one page per level, however many entries there are.
 pub(super) struct Below {
     directory: Directory,
     open: Vec<Level>,
-    /// How far down it goes.
     most: usize,
 }
 
 struct Level {
     at: Place,
     listing: Pin<Box<Peekable<Entries>>>,
-    /// What was taken last is the last that there is.
+    /// Whether the most recently returned entry is the last one in this directory.
     is_last: bool,
 }
 
 impl Below {
-    /// `most` is the number of levels, 1 for the directory's own entries.
+    /// `max_depth` is the number of levels; 1 lists only the directory's own entries.
     pub(super) fn new(directory: &Directory, at: Place, most: usize) -> Self {
         let mut below = Self { directory: directory.clone(), open: Vec::new(), most };
         below.enter(at);
         below
     }
 
-    /// The next entry. Where a directory cannot be listed, the error takes the place of what is left of it.
+    /// Returns the next entry. If a listing fails, returns the error and skips the rest of that directory.
     pub(super) async fn next(&mut self) -> Option<Result<Stat, CliError>> {
         loop {
             let level = self.open.last_mut()?;
@@ -55,7 +54,7 @@ impl Below {
         }
     }
 
-    /// Goes on in the directory that was taken last, unless that is too deep.
+    /// Enters the most recently returned entry, if it is a directory within the depth limit.
     pub(super) fn follow(&mut self, stat: &Stat) -> Result<(), CliError> {
         if stat.kind == Kind::Directory && self.open.len() < self.most {
             self.enter(Place::of(stat)?);
@@ -63,7 +62,8 @@ impl Below {
         Ok(())
     }
 
-    /// Of the entry that was taken last and the directories that lead to it: whether each is the last of its own.
+    /// For each level down to the most recently returned entry, whether the entry at that level is the last in its
+    /// directory.
     pub(super) fn lasts(&self) -> impl Iterator<Item = bool> {
         self.open.iter().map(|level| level.is_last)
     }

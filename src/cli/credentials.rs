@@ -1,4 +1,4 @@
-//! The tokens that `login` saved: one file, readable by its owner alone, with one entry a cluster.
+//! The tokens that `login` saves: one file, readable only by its owner, with one entry per login.
 
 use std::fs;
 use std::io::{self, Read, Write};
@@ -13,19 +13,18 @@ use super::replacement::{Access, Replacement, sync_folder};
 use ringmaster_client::KnownCluster;
 use ringmaster_platform::local;
 
-/// The stored form of a login that this release writes. Form 2 added `version` and `cluster`; earlier releases ignore both.
+/// The login format that this release writes. Format 2 added `version` and `cluster`; earlier releases ignore both.
 pub(super) const VERSION: u32 = 2;
 
-/// Which clusters the user is logged in to, and as whom.
+/// The content of the credentials file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Saved(Vec<Login>);
 
-/// One login.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Login {
     #[serde(default = "first_version")]
     pub(super) version: u32,
-    /// What the user calls it. One with a name counts only where that is given.
+    /// The profile name. A named login is used only when that name is selected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) profile: Option<String>,
     /// The URLs that were given at the login. Any other node must prove its membership of `cluster` to receive the token.
@@ -33,7 +32,7 @@ pub(super) struct Login {
     pub(super) username: String,
     pub(super) token: String,
     pub(super) expires_at: String,
-    /// The authority that its nodes' certificates are of, where this machine does not know it.
+    /// The CA certificate of the cluster's nodes, if the system does not already trust it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) ca_file: Option<PathBuf>,
     /// The cluster's id, key and members, once a node has reported them.
@@ -51,8 +50,9 @@ impl Login {
         urls.iter().all(|url| self.urls.contains(url) || self.has_verified(url))
     }
 
-    /// Whether the login was made at a verified member. Any host can report another cluster's id, key and members, so a login
-    /// from elsewhere is never chosen for those members unless it is named: its token may be of the host owner's account.
+    /// Whether the login was made at a verified member. Any host can report another cluster's id, key and members, and
+    /// return a token for its owner's account there. So a login from elsewhere is used for those members only if it is
+    /// selected by name.
     pub(super) fn is_from_member(&self) -> bool {
         self.urls.iter().any(|url| self.has_verified(url))
     }
@@ -87,17 +87,16 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// The file of the credentials.
 #[derive(Debug)]
 pub(super) struct CredentialsFile {
     path: PathBuf,
 }
 
 impl CredentialsFile {
-    /// `$XDG_CONFIG_HOME/ringmaster/credentials.json`, below `~/.config` where that is not set.
+    /// Uses `$XDG_CONFIG_HOME/ringmaster/credentials.json`, with `~/.config` as the default for that variable.
     ///
     /// # Errors
-    /// When neither is known.
+    /// When neither `XDG_CONFIG_HOME` nor `HOME` is set.
     pub(super) fn of_user() -> Result<Self, CliError> {
         let directory = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let config = directory("XDG_CONFIG_HOME")
@@ -114,7 +113,7 @@ impl CredentialsFile {
         Self { path }
     }
 
-    /// All of them, in the order in which they were made.
+    /// Returns all logins, oldest first.
     pub(super) fn all(&self) -> Result<Vec<Login>, CliError> {
         Ok(self.read()?.0)
     }
@@ -135,12 +134,12 @@ impl CredentialsFile {
         })
     }
 
-    /// The login that the user calls so.
+    /// Returns the login with this profile name.
     pub(super) fn profile(&self, name: &str) -> Result<Option<Login>, CliError> {
         Ok(self.read()?.0.into_iter().find(|login| login.profile.as_deref() == Some(name)))
     }
 
-    /// Keeps a login in the place of the one before.
+    /// Saves a login, replacing those that it supersedes.
     pub(super) fn save(&self, login: Login) -> Result<(), CliError> {
         self.change(|saved| {
             saved.0.retain(|known| !known.is_replaced_by(&login));
@@ -148,12 +147,12 @@ impl CredentialsFile {
         })
     }
 
-    /// Forgets a token wherever it stands.
+    /// Removes every login with this token.
     pub(super) fn forget(&self, token: &str) -> Result<(), CliError> {
         self.change(|saved| saved.0.retain(|login| login.token != token))
     }
 
-    /// Whether a login can be kept, before one is asked for that would then be lost.
+    /// Checks that a login can be saved. Call it before logging in, so that the new token is not lost.
     pub(super) fn must_be_usable(&self) -> Result<(), CliError> {
         let _lock = self.lock()?;
         self.read()?;
@@ -163,14 +162,14 @@ impl CredentialsFile {
     }
 
     fn change(&self, change: impl FnOnce(&mut Saved)) -> Result<(), CliError> {
-        // Two that read what was there and write what is to be there would lose one of the two logins.
+        // Without the lock, concurrent read-modify-write cycles could lose a login.
         let _lock = self.lock()?;
         let mut saved = self.read()?;
         change(&mut saved);
         self.write(&saved)
     }
 
-    /// Held for as long as the file is read and written.
+    /// Takes the lock that must be held while the file is read and rewritten.
     fn lock(&self) -> Result<fs::File, CliError> {
         let directory = self.path.parent().expect("the path ends in two names of our own");
         local::make_folders(directory, 0o700).map_err(|error| self.error("cannot create the directory for", &error))?;
@@ -178,7 +177,7 @@ impl CredentialsFile {
         let cannot = |error| CliError::local(format_args!("cannot lock {}", path.display()), &error);
         let lock = local::open_private(&path).map_err(cannot)?;
         match lock.lock() {
-            // Some file systems of networks know no locks: one login at a time is what most do.
+            // Some network file systems do not support locks. Continue without one, because concurrent logins are rare.
             Err(error) if error.kind() != io::ErrorKind::Unsupported => Err(cannot(error)),
             _ => Ok(lock),
         }
@@ -219,7 +218,8 @@ impl CredentialsFile {
         sync_folder(&folder)
     }
 
-    /// Through a link, which stays: some keep their settings elsewhere. Its owner stays, too, and nobody else may read it.
+    /// Creates the private temporary file that will replace the credentials file, preserving its owner. A symbolic link
+    /// is followed and left in place, because some users store their settings elsewhere.
     fn replacement(&self) -> Result<(Replacement, fs::File), CliError> {
         match destination::look(&self.path, Named::ByUser)? {
             Standing::Nothing => Replacement::new(self.path.clone(), None, Access::Private),

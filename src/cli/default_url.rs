@@ -35,10 +35,11 @@ pub(super) fn choose(credential: Credential<'_>, logins: &[Login], listens: impl
     match credential {
         Credential::SavedLogin => {
             let has_local_login = unnamed.any(|login| login.is_default_for(&parse(LOCAL_CLUSTER)));
-            // Also while that cluster is down: a script that is meant for it must not change another one.
+            // This applies even while the local cluster is down: a script that is meant for it must not change another
+            // cluster.
             has_local_login.then(|| parse(LOCAL_CLUSTER)).or(last)
         }
-        // An unknown token says nothing about its cluster, so it does not go to that of the last login.
+        // An unknown token does not identify its cluster, so it is not sent to the cluster of the last login.
         Credential::Token(token) => match logins.iter().find(|login| login.token == token) {
             Some(login) => Some(login.urls.clone()),
             None => running(LOCAL_CLUSTER).or_else(|| running(LOCAL_SERVE)),
@@ -52,8 +53,8 @@ pub(super) fn choose(credential: Credential<'_>, logins: &[Login], listens: impl
     }
 }
 
-/// The tokens to forget after a login without a URL went to `chosen`. It goes past the local cluster only if that is stopped,
-/// and a login to it would otherwise still take precedence over the new one.
+/// Returns the tokens to forget after a login without a URL went to `chosen`. Such a login skips the local cluster only
+/// if that is stopped, and a saved login for it would otherwise still take precedence over the new one.
 pub(super) fn superseded<'a>(chosen: &[Url], logins: &'a [Login]) -> Vec<&'a str> {
     let local = parse(LOCAL_CLUSTER);
     let is_superseded = |login: &&Login| !chosen.iter().any(|url| local.contains(url)) && login.is_default_for(&local);

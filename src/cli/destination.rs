@@ -1,7 +1,8 @@
-//! Where a download goes, which is decided by what the name leads to before a byte is asked for.
+//! The local destination of a download. Its file type is inspected before any data is requested.
 //!
-//! A file is replaced as a whole (`replacement`), also through a link, which stays. A device or a pipe is written into: a file
-//! in its place would be the end of it. A socket, a directory and a link to nothing are refused.
+//! A file is replaced atomically (see `replacement`). A symbolic link to it is followed and left in place. A device or
+//! a pipe is written in place, because replacing it would destroy it. Sockets, directories and broken links are
+//! refused.
 
 use std::fs::{File, Metadata};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -17,39 +18,39 @@ use ringmaster_domain::WallTime;
 use ringmaster_platform::local::{self, Kind};
 use ringmaster_platform::task::spawn_blocking;
 
-/// Who chose the name.
+/// The source of a local file name, which determines whether links are followed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Named {
     ByUser,
-    /// It comes from the cluster, as in a tree that is fetched: it may not lead out of it, and not into a device.
+    /// The name comes from the cluster, as in a recursive download. It must not lead out of the tree or to a device.
     ByCluster,
-    /// As `ByCluster`, for `--preserve`: a link is replaced like a file, and the new file gets `mode` if there is one.
+    /// Like `Cluster`, for `--preserve`: a link is replaced like a file, and the new file gets `mode` if it is set.
     Preserved {
         mode: Option<u32>,
     },
 }
 
-/// What a name leads to, of what can be written.
+/// The current state of a writable local path.
 #[derive(Debug)]
 pub(super) enum Standing {
     Nothing,
-    /// A name that is not a link.
+    /// A regular file, with a path that is not a link.
     File(PathBuf, Metadata),
     /// A device or a pipe.
     Stream(Kind),
 }
 
-/// An opened place for one download.
+/// The opened destination of one download.
 #[derive(Debug)]
 pub(super) struct Destination {
     target: PathBuf,
-    /// Nothing where the bytes go straight to where they belong.
+    /// `None` if the data is written in place, to a device or a pipe.
     replacement: Option<Replacement>,
     kind: Kind,
 }
 
 impl Destination {
-    /// `replace` says whether the target may exist. For the reader of a pipe it waits.
+    /// `replace` says whether the target may exist. Opening a pipe waits for its reader.
     pub(super) async fn open(target: &Path, replace: bool, named: Named) -> Result<(Self, tokio::fs::File), CliError> {
         let target = target.to_owned();
         let opening = spawn_blocking(move || Self::open_now(target, replace, named));
@@ -96,8 +97,8 @@ impl Destination {
         self.replacement.iter_mut().for_each(Replacement::remove_on_drop);
     }
 
-    /// All bytes were written to `file` and are right: gives it its name, and `modified` as its time where that is given. It is on
-    /// the disk when this returns.
+    /// Commits `file`, which must be complete and verified: sets its time to `modified` if given, and renames it into
+    /// place. The file is durable when this returns.
     pub(super) async fn finish(self, mut file: tokio::fs::File, modified: Option<WallTime>) -> Result<(), CliError> {
         let cannot = |error| CliError::local(format_args!("cannot write {}", self.target.display()), &error);
         file.flush().await.map_err(cannot)?;
@@ -107,7 +108,8 @@ impl Destination {
         let file = file.into_std().await;
         replacement.dress(&file)?;
         modified.map_or(Ok(()), |at| local::set_modified_ms(&file, at.0)).map_err(cannot)?;
-        // Not in one step with what follows: an interrupt here still removes the temporary file.
+        // Sync in a separate step from the rename, so that an interrupt during the sync still removes the temporary
+        // file.
         let file = tokio::fs::File::from_std(file);
         file.sync_all().await.map_err(cannot)?;
         let folder = replacement.folder();
@@ -121,7 +123,7 @@ impl Destination {
     }
 }
 
-/// What a name leads to.
+/// Inspects the entry at `target`.
 ///
 /// # Errors
 /// When nothing can be written there.
@@ -164,7 +166,7 @@ pub(super) fn look(target: &Path, named: Named) -> Result<Standing, CliError> {
         Kind::File => {
             let real = target.canonicalize().map_err(cannot)?;
             let same = |there: Metadata| (there.dev(), there.ino()) == (found.dev(), found.ino());
-            // What `/proc/self/fd/1` leads to can be a file that nobody can name any more.
+            // A link such as `/proc/self/fd/1` can lead to a deleted file.
             if real.symlink_metadata().is_ok_and(same) {
                 Ok(Standing::File(real, found))
             } else {
@@ -175,16 +177,16 @@ pub(super) fn look(target: &Path, named: Named) -> Result<Standing, CliError> {
     }
 }
 
-/// What a tree that is fetched meets where it wants to put a file or a directory of its own.
+/// The error for an entry of the wrong kind where a recursive download needs a file or a directory.
 pub(super) fn in_the_way(target: &Path, kind: Kind) -> CliError {
     CliError::refused(format!("{} is {kind}, which a recursive download does not follow or replace", target.display()))
         .hint("move it aside, or download that entry separately")
 }
 
-/// Opens a device or a pipe as it is: nothing is made, and nothing cut.
+/// Opens an existing device or pipe, without creating or truncating it.
 fn open_stream(target: &Path, kind: Kind) -> Result<File, CliError> {
     let cannot = |error| CliError::local(format_args!("cannot write to {}", target.display()), &error);
-    // The kernel refuses a disk that is in use.
+    // With `O_EXCL`, the kernel refuses a block device that is in use.
     let in_use = if kind == Kind::Block { OFlags::EXCL } else { OFlags::empty() };
     let file = File::options().write(true).custom_flags(local::flags(OFlags::NOCTTY | in_use)).open(target);
     let file = file.map_err(cannot)?;
@@ -192,6 +194,6 @@ fn open_stream(target: &Path, kind: Kind) -> Result<File, CliError> {
     if now == kind {
         return Ok(file);
     }
-    // Nothing was written to it yet.
+    // The target changed after it was inspected. Nothing has been written yet.
     Err(CliError::refused(format!("{} was replaced by {now} during the download", target.display())).hint("try again"))
 }

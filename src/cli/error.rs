@@ -1,4 +1,4 @@
-//! What a command can end in other than its output: a sentence, hints that name the next step, and an exit code.
+//! The error type of commands: a message, hints for the next step, and an exit code.
 
 use std::fmt;
 use std::io;
@@ -8,13 +8,13 @@ use serde::ser::{Serialize, SerializeStruct as _, Serializer};
 use ringmaster_client::{ClientError, ErrorKind};
 use ringmaster_protocol::problem::Code;
 
-/// What the exit code tells a script. The larger of two is the one that a command with several errors ends in.
+/// The exit code of a failed command. A command with several errors exits with the greatest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exit {
-    /// The cluster, or this machine, said no: the same again would end the same.
+    /// The cluster or the local system refused the operation. A retry would fail the same way.
     Refused,
     Usage,
-    /// No answer, or none that tells whether the change was made.
+    /// The cluster did not respond, or it is unknown whether the change was applied.
     Unavailable,
     Interrupted,
     Terminated,
@@ -26,7 +26,7 @@ impl Exit {
             Self::Refused => 1,
             Self::Usage => 2,
             Self::Unavailable => 3,
-            // What a shell reports for a program that SIGINT or SIGTERM ended.
+            // The codes that a shell reports for a program killed by SIGINT or SIGTERM.
             Self::Interrupted => 130,
             Self::Terminated => 143,
         }
@@ -79,14 +79,14 @@ impl CliError {
         self
     }
 
-    /// For a command that knows better than the hint that goes with the error's code.
+    /// Removes the hints, for a command where the error code's default hint does not apply.
     #[must_use]
     pub(super) fn without_hints(mut self) -> Self {
         self.hints.clear();
         self
     }
 
-    /// Says which of a command's arguments the error is about.
+    /// Prefixes the message with the argument that the error is about.
     #[must_use]
     pub(super) fn about(mut self, what: impl fmt::Display) -> Self {
         self.message = format!("{what}: {}", self.message);
@@ -112,9 +112,8 @@ impl fmt::Display for CliError {
     }
 }
 
-/// An error that says by itself what to do.
 impl Serialize for CliError {
-    /// What a program needs of it: `error`, `code` where a node has said it, `hints`, and the `exit` code that it leads to.
+    /// Serializes `error`, the `code` if a node returned one, `hints`, and the resulting `exit` code.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut shown = serializer.serialize_struct("error", 4)?;
         shown.serialize_field("error", &self.message)?;
@@ -151,7 +150,7 @@ pub(super) fn if_not_found(hint: &'static str) -> impl Fn(ClientError) -> CliErr
     }
 }
 
-/// What to do about this machine's own refusals, where their words do not say it.
+/// Returns a hint for local I/O errors whose message does not suggest a remedy.
 const fn hint_of(kind: io::ErrorKind) -> Option<&'static str> {
     match kind {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {

@@ -52,7 +52,8 @@ const END_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default `--timeout` of `status` and `doctor`: longer than an election, but they report an outage and do not wait it out.
 const DIAGNOSTIC_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Threads for what blocks: more disk operations at once gain nothing, and an allocator keeps memory for each thread.
+/// Maximum threads for blocking work. More concurrent disk operations gain nothing, and the allocator retains memory
+/// for each thread.
 const BLOCKING_THREADS: usize = 128;
 
 static VERSION: LazyLock<String> = LazyLock::new(|| version_text(&ringmaster_types::TEST_FEATURES));
@@ -87,9 +88,9 @@ struct Cli {
     command: Command,
 }
 
-/// Runs the command of this process's arguments.
+/// Parses the process's arguments and runs the command.
 pub fn main() -> ExitCode {
-    // Wrong usage and --help end the process here, with 2 and 0.
+    // A usage error exits here with code 2, and `--help` with code 0.
     let matches = help::grouped(paths::expanding(Cli::command())).get_matches_from(commands::arguments());
     let mut cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     cli.global.urls_named = matches.value_source("urls") == Some(ValueSource::CommandLine);
@@ -110,11 +111,11 @@ pub fn main() -> ExitCode {
     let is_server = cli.command.is_server();
     let result = runtime.block_on(run(cli));
     if is_server {
-        // Tasks that are still there hold the databases open, and RocksDB must not be closing while the process exits: it
-        // locks a mutex that C++ has destroyed by then, and aborts.
+        // Remaining tasks hold the databases open. RocksDB must finish closing before the process exits, or it locks a
+        // mutex that C++ has already destroyed, and aborts.
         runtime.shutdown_timeout(END_TIMEOUT);
     } else {
-        // A read of standard input cannot be called off, and is not waited for.
+        // A read of standard input cannot be cancelled, so do not wait for it.
         runtime.shutdown_background();
     }
     match result {
@@ -129,7 +130,7 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
     if cli.command.is_server() {
         return cli.command.run(&session).await.map(|()| session.exit_code());
     }
-    // Heard from here on, before anything is begun that would be left behind.
+    // Install the handlers before the command creates anything that needs cleanup.
     let mut signals = Signals::hear();
     let mut running = Box::pin(cli.command.run(&session));
     let exit = loop {
@@ -142,14 +143,14 @@ async fn run(cli: Cli) -> Result<u8, CliError> {
             exit = signals.next() => if exit != Exit::Interrupted || !session.hears_interrupts() { break exit },
         }
     };
-    // Whatever was begun is dropped, and so removes its temporary files.
+    // Dropping the command's future removes its temporary files.
     drop(running);
     password::restore_terminal();
     session.take_leave().await;
     Err(CliError::new(exit, "interrupted: the last request may have taken effect"))
 }
 
-/// What somebody, or what runs this command, wants it to end by. Nothing of a signal that cannot be heard.
+/// The SIGINT and SIGTERM streams. A field is `None` if its handler could not be installed.
 struct Signals {
     interrupt: Option<Signal>,
     terminate: Option<Signal>,
@@ -168,7 +169,7 @@ impl Signals {
     }
 }
 
-/// Waits for one, for ever where it is not heard.
+/// Waits for a signal. Never returns if its handler is not installed.
 async fn one(signal: &mut Option<Signal>) {
     match signal {
         Some(signal) => drop(signal.recv().await),

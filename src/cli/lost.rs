@@ -1,20 +1,20 @@
-//! Files that a backup lacks, by their names.
+//! Lists the files that are missing or damaged in a backup.
 
 use super::output::Output;
 use ringmaster_backup::FileFault;
 
-/// Lines at a time; a screen or two more help nobody.
+/// Maximum number of files to list. More than a screen or two is not useful.
 const SHOWN: usize = 100;
 
-/// Names the first of `count` files on standard error, each after `what`, and says how many more there are and which
-/// command names them.
+/// Prints the first few of `count` files to standard error, each prefixed with `label`. A last line gives the number of
+/// omitted files and `list_hint`, which says how to list them all.
 pub(super) fn note(what: &str, faults: &[FileFault], count: u64, all_by: &str) {
     for line in lines(faults, count, all_by) {
         Output::note(format_args!("{what}: {line}"));
     }
 }
 
-/// The lines of [`note`], for a command whose answer they are.
+/// The lines of [`note`], for a command that prints them as its result.
 pub(super) fn lines(faults: &[FileFault], count: u64, all_by: &str) -> impl Iterator<Item = String> {
     let shown = faults.len().min(SHOWN);
     let more = count.saturating_sub(shown as u64);

@@ -1,7 +1,7 @@
 //! Standard output and standard error.
 //!
-//! A reader that goes away (`| head`) is no error: the rest of the output is dropped, and what the command changes is
-//! changed all the same. `println!` would panic instead.
+//! A closed pipe (`| head`) is not an error: the remaining output is dropped, and the command still completes its
+//! changes. `println!` would panic instead.
 
 use std::fmt;
 use std::io::{self, Write};
@@ -14,9 +14,9 @@ use ringmaster_protocol::shown::{shown_json, shown_lines};
 
 #[derive(Debug)]
 pub(super) struct Output {
-    /// Whether answers are printed as the node's JSON, one a line.
+    /// Whether results are printed as JSON, one document per line.
     pub(super) json: bool,
-    /// Whether only what was asked for is printed, and what went wrong.
+    /// Whether only requested output and errors are printed.
     pub(super) quiet: bool,
     failed: Mutex<Option<io::Error>>,
 }
@@ -30,41 +30,41 @@ impl Output {
         self.write(&format!("{text}\n"));
     }
 
-    /// Prints an answer: its JSON where the user asked for that, else what `human` makes of it.
+    /// Prints a result: as JSON with `--json`, and otherwise formatted by `human`.
     pub(super) fn answer<T: Serialize>(&self, answer: &T, human: impl FnOnce(&T) -> String) {
         if self.json {
             let json = serde_json::to_string(answer).expect("the wire types have string keys only");
             self.line(shown_json(&json));
         } else {
-            // Whatever is told may have names in it that others have made.
+            // Escape control characters: the text may contain names that other users chose.
             self.write(&shown_lines(&human(answer)));
         }
     }
 
-    /// The same for a change that went well, of which a quiet command says nothing.
+    /// Like `result`, for a successful change. `--quiet` suppresses the text form.
     pub(super) fn done<T: Serialize>(&self, answer: &T, human: impl FnOnce(&T) -> String) {
         if self.json || !self.quiet {
             self.answer(answer, human);
         }
     }
 
-    /// Whether a person wants to see how far a long command is.
+    /// Whether progress messages should be printed.
     pub(super) const fn shows_progress(&self) -> bool {
         !self.json && !self.quiet
     }
 
-    /// Nobody reads any more: a command that only shows something may end.
+    /// Whether writing to standard output has failed. A read-only command may then stop.
     pub(super) fn is_closed(&self) -> bool {
         self.failed().is_some()
     }
 
-    /// A line for the person at the terminal, on standard error.
+    /// Prints a line for the user to standard error.
     pub(super) fn note(text: impl fmt::Display) {
         // There is nowhere left to report that standard error is gone.
         let _ = writeln!(io::stderr(), "{}", shown_lines(&text.to_string()));
     }
 
-    /// What went wrong, on standard error: for a person, or as one line of JSON.
+    /// Prints an error to standard error, as text or as one line of JSON.
     pub(super) fn error(json: bool, error: &CliError) {
         match serde_json::to_string(error) {
             Ok(line) if json => Self::note(line),
@@ -73,7 +73,7 @@ impl Output {
     }
 
     /// # Errors
-    /// When output was lost for another reason than that nobody wanted it.
+    /// When writing the output failed for a reason other than a closed pipe.
     pub(super) fn finish(&self) -> Result<(), CliError> {
         match self.failed().take() {
             Some(error) if error.kind() != io::ErrorKind::BrokenPipe => {

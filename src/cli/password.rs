@@ -1,4 +1,4 @@
-//! Where a password comes from: an option, standard input, the environment, or the terminal.
+//! Reads a password from an option, standard input, the environment or the terminal.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -13,7 +13,7 @@ use ringmaster_platform::task::spawn_blocking;
 
 const PASSWORD_VARIABLE: &str = "RINGMASTER_PASSWORD";
 const OLD_PASSWORD_VARIABLE: &str = "RINGMASTER_OLD_PASSWORD";
-/// More than any password; a longer standard input is a mistake.
+/// Read limit, far above the length of any real password.
 const MAX_PASSWORD_BYTES: u64 = 4096;
 /// The shortest secret key that gets no warning: 95 bits if its letters and digits are random.
 const ADVISED_SECRET_BYTES: usize = 16;
@@ -33,7 +33,7 @@ pub(super) struct PasswordArgs {
 }
 
 impl PasswordArgs {
-    /// `twice` asks at the terminal a second time, for a password that is new.
+    /// With `confirm`, a terminal prompt asks twice, as a new password needs.
     pub(super) async fn password(self, twice: bool) -> Result<String, CliError> {
         if let Some(password) = self.password {
             return Ok(password);
@@ -48,7 +48,7 @@ impl PasswordArgs {
         reading.await.expect("reading a password does not panic, and nobody aborts it")
     }
 
-    /// The password that holds until now.
+    /// Reads the current password.
     pub(super) async fn old() -> Result<String, CliError> {
         if let Ok(password) = std::env::var(OLD_PASSWORD_VARIABLE) {
             return Ok(password);
@@ -58,7 +58,8 @@ impl PasswordArgs {
     }
 }
 
-/// One that is given to something else than an account: the environment has those of accounts.
+/// Prompts for a new password that is not for an account. The environment is ignored, because its variables hold
+/// account passwords.
 pub(super) async fn new_password(what: &'static str) -> Result<String, CliError> {
     let reading = spawn_blocking(move || ask_as(what, true, "use --password=PASSWORD"));
     reading.await.expect("reading a password does not panic, and nobody aborts it")
@@ -95,7 +96,7 @@ fn ask(twice: bool) -> Result<String, CliError> {
     ask_as("Password", twice, "use --password-stdin, or set RINGMASTER_PASSWORD")
 }
 
-/// `otherwise` says how to give it where there is no terminal.
+/// `hint` explains how to supply the password without a terminal.
 fn ask_as(what: &str, twice: bool, otherwise: &'static str) -> Result<String, CliError> {
     let no_terminal = |_| CliError::usage("cannot prompt for the password without a terminal").hint(otherwise);
     let mut terminal = File::options().read(true).write(true).open("/dev/tty").map_err(no_terminal)?;
@@ -105,7 +106,7 @@ fn ask_as(what: &str, twice: bool, otherwise: &'static str) -> Result<String, Cl
         write!(terminal, "{text}{warning}: ").map_err(|error| CliError::local("cannot write the prompt", &error))?;
         let password = first_line(&terminal);
         if silence.is_some() {
-            // The user's own line break was not shown either.
+            // The user's newline was not echoed either.
             let _ = writeln!(terminal);
         }
         password
@@ -120,7 +121,8 @@ fn ask_as(what: &str, twice: bool, otherwise: &'static str) -> Result<String, Cl
 /// Turns off the echo of the terminal until it is dropped.
 struct Silence;
 
-/// Whether one lives: an interrupt leaves the prompt waiting in its own thread, where it is never dropped.
+/// Whether echo is turned off. It is global because an interrupt leaves the prompt's thread blocked, so its guard is
+/// never dropped.
 static SILENT: AtomicBool = AtomicBool::new(false);
 
 impl Silence {
@@ -139,7 +141,7 @@ impl Drop for Silence {
     }
 }
 
-/// Shows again what is typed, where a prompt had hidden it.
+/// Turns echo back on if a prompt has turned it off.
 pub(super) fn restore_terminal() {
     if SILENT.swap(false, Ordering::SeqCst) {
         drop(set_echo(true));

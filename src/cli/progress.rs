@@ -1,5 +1,5 @@
-//! How far a command is that takes long: a line on standard error now and then, where there is something new to say.
-//! With `--json` and `--quiet` there is none.
+//! Progress of long commands: a periodic line on standard error, printed only if it has changed. `--json` and `--quiet`
+//! suppress it.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,7 +11,7 @@ use super::output::Output;
 use super::table::human_size;
 use ringmaster_backup::Seen;
 
-/// Between two lines: some hundreds in an hour, for a log to hold and a person to see that it moves.
+/// This gives a few hundred lines per hour: few enough for a log, and enough for a user to see progress.
 const PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) struct Progress {
@@ -21,7 +21,7 @@ pub(super) struct Progress {
 
 struct Stage {
     what: String,
-    /// All that are to be seen; 0 where that is not known.
+    /// Total number of files, or 0 if unknown.
     files: u64,
     seen: Arc<Seen>,
 }
@@ -31,7 +31,7 @@ impl Progress {
         Arc::new(Self { silent: !out.shows_progress(), stage: Mutex::new(None) })
     }
 
-    /// Begins a part of the work. Whoever does it counts in what it is given.
+    /// Starts a stage. The caller updates the returned counters.
     pub(super) fn begin(&self, what: impl Into<String>, files: u64) -> Arc<Seen> {
         let seen = Arc::<Seen>::default();
         let stage = Stage { what: what.into(), files, seen: seen.clone() };
@@ -39,7 +39,7 @@ impl Progress {
         seen
     }
 
-    /// Does the work, and tells meanwhile how far it is.
+    /// Runs `work`, printing its progress periodically.
     pub(super) async fn beside<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
         let mut said = String::new();

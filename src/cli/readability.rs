@@ -1,4 +1,4 @@
-//! Tells transfers which stored files have lost their data, so that they send them again although the index matches.
+//! Detects stored files that have lost their data, so that transfers upload them again although the index matches.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -7,7 +7,7 @@ use ringmaster_client::Directory;
 use ringmaster_protocol::api::Stat;
 use ringmaster_protocol::problem::Code;
 
-/// Lasts for one command. It stops asking once the cluster reports that all files are readable.
+/// Lives for one command, and stops querying once the cluster reports that all files are readable.
 #[derive(Debug, Default)]
 pub(super) struct ReadabilityCheck {
     is_unnecessary: AtomicBool,
@@ -20,7 +20,7 @@ impl ReadabilityCheck {
         }
         let (readable, is_unnecessary) = match directory.readable(stat.file_id).await {
             Ok(response) => (response.readable, response.all_readable),
-            // A release before 0.3.0 cannot tell.
+            // Releases before 0.3.0 lack this route.
             Err(error) if error.code() == Some(Code::NotFound) => (true, true),
             Err(error) => return Err(error.into()),
         };

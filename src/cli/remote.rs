@@ -1,5 +1,5 @@
-//! How a command line names a file in the cluster: `PATH`, `OWNER:/PATH` or `id:N`. `:/PATH` is the caller's own tree, for
-//! verbs that take names of this machine as well.
+//! The command-line syntax for remote files: `PATH`, `OWNER:/PATH` or `id:N`. `:/PATH` is the caller's own tree, for
+//! commands that also accept local paths.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,10 +8,10 @@ use crate::error::CliError;
 use ringmaster_domain::{FilePath, WallTime};
 use ringmaster_protocol::api::{FileName, Stat, parse_time};
 
-/// A path in somebody's tree.
+/// A path in one user's tree.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Place {
-    /// The tree's owner; the caller where there is none.
+    /// The tree's owner, or `None` for the caller.
     pub(super) owner: Option<String>,
     pub(super) path: FilePath,
 }
@@ -22,7 +22,7 @@ pub(super) enum Remote {
     Id(u64),
     Place {
         place: Place,
-        /// It ended in a slash, so it means a directory.
+        /// Whether the argument ended in a slash, which denotes a directory.
         slash: bool,
     },
 }
@@ -79,8 +79,8 @@ impl fmt::Display for Remote {
 }
 
 impl Place {
-    /// Where a node says that an entry is. Nothing where it names no proper path: such an entry is not to be
-    /// written to this machine's disk.
+    /// Returns the path that a node reported for an entry. Fails on an invalid path, so that such an entry is never
+    /// written to the local disk.
     pub(super) fn of(stat: &Stat) -> Result<Self, CliError> {
         let path = FilePath::parse(&stat.path)
             .map_err(|error| CliError::refused(format!("the server returned an invalid path ({error})")))?;
@@ -91,7 +91,7 @@ impl Place {
         FileName { path: Some(self.path.to_string()), owner: self.owner.clone(), file_id: None }
     }
 
-    /// What is below this place under these names.
+    /// Appends path components, validating each.
     pub(super) fn join<I: IntoIterator<Item = S>, S: AsRef<str>>(&self, names: I) -> Result<Self, CliError> {
         let mut text = if self.path.is_root() { String::new() } else { self.path.to_string() };
         for name in names {
@@ -106,7 +106,7 @@ impl Place {
         Ok(Self { owner: self.owner.clone(), path })
     }
 
-    /// The last name; nothing for a root.
+    /// Returns the last component, or `None` for a root.
     pub(super) fn last(&self) -> Option<&str> {
         self.path.split_last().map(|(_, last)| last)
     }
@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(place("ann:/a"), (Some("ann".into()), "/a".into(), false));
         assert_eq!(place("ann:/"), (Some("ann".into()), "/".into(), true));
         assert_eq!(place(":/a"), (None, "/a".into(), false));
-        // A colon in a name is that of a name where no tree can be meant.
+        // A colon after a slash is part of a name, not an owner prefix.
         assert_eq!(place("/ann:/a"), (None, "/ann:/a".into(), false));
         assert_eq!(place("a:b"), (None, "/a:b".into(), false));
     }

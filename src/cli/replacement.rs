@@ -1,8 +1,8 @@
-//! A file that gets its name when it is whole: until then it lies beside it under a temporary one.
+//! Atomic file replacement: data is written to a temporary file beside the target, which is renamed when complete.
 //!
-//! What takes the place of a file keeps who may do what with it: its owner first, since a change of the owner takes rights
-//! away, then its access list, then its mode. The bits that have a program run as its owner are not kept: the new bytes were
-//! never given that right. Where the owner cannot be kept nothing is replaced. Its other attributes described the old bytes.
+//! The new file inherits the old file's owner, ACL and mode, in that order, because changing the owner clears
+//! permission bits. Set-ID bits are dropped, because they were never granted to the new content. If the owner cannot be
+//! preserved, nothing is replaced. Other attributes describe the old content and are dropped.
 
 #[cfg(target_os = "linux")]
 mod acl;
@@ -20,20 +20,20 @@ use super::error::CliError;
 use ringmaster_platform::hashing::sha256;
 use ringmaster_platform::local::{self, Kind, folder_of};
 
-/// How the name of a file on its way begins and ends.
+/// The prefix and suffix of temporary file names.
 pub(super) const PREFIX: &str = ".ringmaster-";
 pub(super) const SUFFIX: &str = ".part";
-/// What may be done with a file by its owner, its group and others.
+/// The read, write and execute bits for owner, group and others.
 const RIGHTS: u32 = 0o777;
 
-/// Who may do what with the file.
+/// The permissions that the new file gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
-    /// As with the file that it replaces; a new one is as the umask has it.
+    /// The permissions of the replaced file. A new file follows the umask.
     AsBefore,
-    /// Its owner alone, whatever there was.
+    /// Access only for the owner, regardless of the replaced file.
     Private,
-    /// This mode, whatever there was. The file is private until it is complete.
+    /// This mode, regardless of the replaced file. The file is private until it is complete.
     Mode(u32),
 }
 
@@ -43,14 +43,14 @@ pub(super) struct Replacement {
     temporary: TempPath,
     target: PathBuf,
     replace: bool,
-    /// The target is a symbolic link, which is itself replaced and passes nothing on.
+    /// The target is a symbolic link. The link itself is replaced, and no attributes are inherited.
     over_link: bool,
     access: Access,
 }
 
 impl Replacement {
-    /// Makes the temporary file. `old` is the file that has the name now, where it may be replaced; the name leads to it
-    /// through no link.
+    /// Creates the temporary file. `old` describes the existing file that may be replaced; `target` must then name it
+    /// directly, not through a link.
     pub(super) fn new(target: PathBuf, old: Option<&Metadata>, access: Access) -> Result<(Self, File), CliError> {
         let alone = old.is_some() || access != Access::AsBefore;
         let mode = Permissions::from_mode(if alone { 0o600 } else { 0o666 });
@@ -65,7 +65,7 @@ impl Replacement {
             })?;
         let (file, temporary) = made.into_parts();
         if let Some(old) = old {
-            // Before it is fetched for an hour.
+            // Fail now rather than after a long download.
             keep_owner(&file, old, &target)?;
         }
         Ok((Self { temporary, target, replace: old.is_some(), over_link: false, access }, file))
@@ -76,8 +76,9 @@ impl Replacement {
         Self { over_link: true, ..self }
     }
 
-    /// Switches to a temporary file that outlives this process. Its name derives from the target's name and from `content`,
-    /// which identifies the bytes, so a later download of the same bytes finds it. Those of other bytes are removed.
+    /// Switches to a temporary file that outlives this process. Its name derives from the target's name and from
+    /// `content`, which identifies the data, so a later download of the same data finds it. The target's partial files
+    /// for other content are removed.
     ///
     /// Returns `None`, and changes nothing, if that file is in use or is not this user's.
     pub(super) fn make_resumable(&mut self, content: &str) -> Option<File> {
@@ -111,7 +112,7 @@ impl Replacement {
         &self.temporary
     }
 
-    /// Gives the file the owner and the rights that it is to have. What has the name now counts: it may have been changed
+    /// Sets the file's final owner and permissions. The target is inspected again, because it may have changed
     /// meanwhile.
     pub(super) fn dress(&self, file: &File) -> Result<(), CliError> {
         let cannot = |error: io::Error| {
@@ -141,7 +142,7 @@ impl Replacement {
         Ok(())
     }
 
-    /// Gives the finished file its name; how many other names what it replaced has.
+    /// Renames the finished file to the target. Returns the number of other hard links to the replaced file.
     pub(super) fn land(self) -> Result<u64, CliError> {
         let Self { temporary, target, replace, over_link, .. } = self;
         let others = target.symlink_metadata().map_or(0, |old| old.nlink().saturating_sub(1));
@@ -149,7 +150,7 @@ impl Replacement {
             temporary.persist(&target)
         } else {
             match temporary.persist_noclobber(&target) {
-                // Some file systems can do it neither in one step nor with a second name.
+                // Some file systems support neither a no-replace rename nor hard links.
                 Err(failed) if is_unable(&failed.error) && target.symlink_metadata().is_err() => {
                     failed.path.persist(&target)
                 }
@@ -166,7 +167,7 @@ impl Replacement {
         }
     }
 
-    /// Where its name is, for the name to be made durable.
+    /// The target's directory, which must be synced to make the rename durable.
     pub(super) fn folder(&self) -> PathBuf {
         folder_of(&self.target).to_owned()
     }
@@ -199,7 +200,7 @@ pub(super) fn exists(target: &Path) -> CliError {
     CliError::refused(format!("{} already exists", target.display())).hint("use -f to overwrite it")
 }
 
-/// The way out where a file can be written, and not replaced.
+/// If `applies`, adds the hint for a file that can be written but not replaced.
 fn in_place(error: CliError, helps: bool) -> CliError {
     if helps { error.hint("to write to it in place, run: ringmaster cat REMOTE > LOCAL") } else { error }
 }

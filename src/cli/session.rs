@@ -1,4 +1,4 @@
-//! What all commands share: the options that come before or after any verb, and the client made from them.
+//! State that all commands share: the global options, and the client that is built from them.
 
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -21,13 +21,11 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
-/// The longest name of a profile, in bytes.
 const LONGEST_PROFILE: usize = 64;
-/// How a url is given.
 const WRITE_IT: &str = "expected http://host:port or https://host:port";
-/// A token that takes the place of a saved login.
+/// The variable whose token overrides the saved login.
 const TOKEN_VARIABLE: &str = "RINGMASTER_TOKEN";
-/// The longest that a command waits for the cluster's members and their proofs: a few round trips on a slow network.
+/// Timeout for fetching and verifying the cluster's members: a few round trips on a slow network.
 pub(super) const MEMBERS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How many saved logins an unknown URL is compared with. Each costs one request.
 const MAX_LOGINS_TRIED: usize = 8;
@@ -96,15 +94,15 @@ pub(super) struct Global {
     pub(super) timeout_named: bool,
 }
 
-/// How long an interrupted command may take to undo what would be left behind: somebody waits to be gone.
+/// How long an interrupted command may spend cleaning up. It is short, because the user is waiting for the exit.
 pub(super) const LEAVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One run of a command.
 pub(super) struct Session {
     global: Global,
-    /// The nodes that it goes to. If none are named, they are chosen when the first client is needed.
+    /// The node URLs to use. If none are given, they are chosen when the first client is needed.
     urls: OnceLock<Vec<Url>>,
-    /// The login that was asked for by its name, where there is one of that name.
+    /// The login that `--profile` selects, if it exists.
     named: Option<Login>,
     /// The saved login that the command uses, and its client.
     used: Mutex<Option<(Login, Directory)>>,
@@ -116,7 +114,7 @@ pub(super) struct Session {
 
 impl Session {
     /// # Errors
-    /// When a profile is named, and the file of the logins cannot be read.
+    /// When a profile is selected and the credentials file cannot be read.
     pub(super) fn new(mut global: Global) -> Result<Self, CliError> {
         let out = Output::new(global.json, global.quiet);
         global.profile = global.profile.filter(|name| !name.is_empty());
@@ -143,12 +141,13 @@ impl Session {
         self.exit_code.load(Ordering::Relaxed)
     }
 
-    /// What the user calls the login.
+    /// The name of the selected profile.
     pub(super) fn profile(&self) -> Option<&str> {
         self.global.profile.as_deref()
     }
 
-    /// From now on ctrl-C is for the command, or for a program that it has started, and does not end it. SIGTERM does.
+    /// While set, Ctrl-C is left to the command or its child process, and does not terminate the command. SIGTERM still
+    /// does.
     pub(super) fn hear_interrupts(&self, heard: bool) {
         self.interrupts_are_heard.store(heard, Ordering::Relaxed);
     }
@@ -157,8 +156,8 @@ impl Session {
         self.interrupts_are_heard.load(Ordering::Relaxed)
     }
 
-    /// What is to be done should the command be interrupted from here on. It bounds itself to [`LEAVE_TIMEOUT`], so that it
-    /// can say what it leaves behind.
+    /// Registers cleanup to run if the command is interrupted. The future must limit itself to [`CLEANUP_TIMEOUT`], so
+    /// that it can report unfinished cleanup.
     pub(super) fn on_interrupt(&self, leave: impl Future<Output = ()> + Send + 'static) {
         *self.leave.lock() = Some(leave.boxed());
     }
@@ -170,7 +169,7 @@ impl Session {
         }
     }
 
-    /// The nodes that the command goes to. Final only after [`Self::directory`] or [`Self::anonymous`].
+    /// The node URLs that the command uses. Final only after [`Self::directory`] or [`Self::anonymous`].
     pub(super) fn urls(&self) -> &[Url] {
         self.urls.get().unwrap_or(&self.global.urls)
     }
@@ -226,7 +225,7 @@ impl Session {
         }
     }
 
-    /// Whether `--url` was given and names a node that is not of the local cluster.
+    /// Whether `--url` was given and names a node outside the local cluster.
     pub(super) fn names_other_cluster(&self) -> bool {
         self.global.urls_named && !self.is_local_cluster()
     }
@@ -312,8 +311,8 @@ impl Session {
         }
     }
 
-    /// The first of `logins` whose cluster this command's URLs prove to belong to. This finds the login for a node that has
-    /// joined since the last command.
+    /// Returns the first of `logins` for whose cluster the nodes at this command's URLs prove their membership. This
+    /// finds the login for a node that has joined since the last command.
     fn proven_login(&self, logins: impl Iterator<Item = Login>) -> Option<Login> {
         let with_cluster = logins.filter(|login| login.cluster.is_some()).take(MAX_LOGINS_TRIED);
         let proofs = with_cluster.map(|login| async move {
@@ -327,13 +326,13 @@ impl Session {
         proven.into_iter().flatten().next()
     }
 
-    /// The token that takes the place of a saved login, where there is one and no profile is named.
+    /// Returns the token in `RINGMASTER_TOKEN`, unless it is empty or a profile is selected.
     pub(super) fn token_of_environment(&self) -> Option<String> {
         let token = std::env::var(TOKEN_VARIABLE).ok().filter(|_| self.profile().is_none())?;
         Some(token.trim().to_owned()).filter(|token| !token.is_empty())
     }
 
-    /// A client for an operator, at the directory nodes' addresses for members.
+    /// Returns an operator's client for the directory nodes' peer URLs.
     pub(super) fn operator(&self, members: Vec<Url>, ring: &KeyRing) -> Result<Directory, CliError> {
         Ok(Directory::of_member(members, operator_credentials(ring)?, self.limits())?)
     }
@@ -370,11 +369,11 @@ impl Session {
         absolute.transpose()
     }
 
-    /// The authority that is believed besides those of this machine: the one that is given, else the one of the last login.
-    /// With its whole path, so that it can be kept.
+    /// Returns the CA file to trust in addition to the system's: `--ca-file`, or else that of the saved login. The path
+    /// is absolute, so that it can be saved.
     ///
     /// # Errors
-    /// When the file of the logins is damaged.
+    /// When the credentials file is damaged.
     pub(super) fn ca_file(&self) -> Result<Option<PathBuf>, CliError> {
         if let Some(file) = self.given_ca_file()? {
             return Ok(Some(file));
@@ -385,7 +384,7 @@ impl Session {
         if self.profile().is_some() {
             return Ok(self.named.as_ref().and_then(|login| login.ca_file.clone()));
         }
-        // Without a home there is no login, and a token may do without.
+        // Without a home directory there is no saved login, but `RINGMASTER_TOKEN` can still be used.
         let Ok(file) = CredentialsFile::of_user() else { return Ok(None) };
         Ok(file.find(self.urls())?.and_then(|login| login.ca_file))
     }
@@ -399,7 +398,7 @@ pub(super) fn operator_credentials(ring: &KeyRing) -> anyhow::Result<Credentials
     Ok(credentials)
 }
 
-/// An empty one is none: a variable that is set to nothing.
+/// Accepts an empty name, as from an empty variable, which means no profile.
 pub(super) fn parse_profile(text: &str) -> Result<String, String> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if text.len() <= LONGEST_PROFILE && text.chars().all(plain) {

@@ -1,7 +1,8 @@
 //! Local file systems that treat several spellings as one name: exFAT and SMB ignore case, HFS+ normalizes Unicode.
 //!
-//! The evidence is always the disk's own: a name that is absent from a directory's listing, yet exists. [`fold`] only finds
-//! the entry that the name leads to. Inode numbers cannot, because FUSE file systems give each spelling its own.
+//! A collision is detected only from the file system's behaviour: a name that is absent from a directory's listing, yet
+//! exists. [`fold`] only finds the entry that the name resolves to. Inode numbers cannot do that, because FUSE file
+//! systems give each spelling its own.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -25,7 +26,7 @@ pub(super) async fn exists(path: &Path) -> bool {
     tokio::fs::symlink_metadata(path).await.is_ok()
 }
 
-/// The error for a path that was absent from its directory's listing and is taken all the same.
+/// The error for a path that exists although it was absent from its directory's listing.
 pub(super) fn collision(path: &Path) -> CliError {
     CliError::refused(format!(
         "{} already exists: this file system treats it and another name as the same, or another program has \

@@ -1,20 +1,20 @@
-//! What a unit of `Type=notify` is told: lines of text, each a datagram to the socket that systemd names.
+//! Notifications for a systemd unit of `Type=notify`. Each is a text datagram to `NOTIFY_SOCKET`.
 
 use std::env;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// Whether the process runs in such a unit.
+/// Whether the process runs in a `Type=notify` unit.
 pub(super) fn is_listening() -> bool {
     env::var_os("NOTIFY_SOCKET").is_some()
 }
 
-/// `READY=1`, `RELOADING=1` or `STOPPING=1`. Says nothing where nobody listens.
+/// Sends `READY=1`, `RELOADING=1` or `STOPPING=1`. Does nothing if `NOTIFY_SOCKET` is not set.
 pub(super) fn tell(state: &str) {
     let Some(socket) = env::var_os("NOTIFY_SOCKET") else { return };
     let address = match socket.as_bytes() {
-        // No file, but a name that the kernel keeps.
+        // A leading `@` denotes the abstract socket namespace.
         [b'@', name @ ..] => SocketAddr::from_abstract_name(name),
         _ => SocketAddr::from_pathname(&socket),
     };

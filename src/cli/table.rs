@@ -22,7 +22,7 @@ impl Table {
     }
 
     pub(super) fn row(&mut self, cells: Vec<String>) {
-        // Before their widths are taken: a cell may have a name in it that others have made.
+        // Escape the cells before measuring them: they may contain names that other users chose.
         self.rows.push(cells.into_iter().map(|cell| shown(&cell).into_owned()).collect());
     }
 
@@ -83,7 +83,7 @@ pub(super) fn short_size(bytes: u64) -> String {
     format!("{whole}.{}{letter}", rest * 10 / 1024)
 }
 
-/// A time as people read it: 45 s, 2 min 30 s, 3 h 5 min, 2 d 4 h.
+/// A duration in at most two units: 45 s, 2 min 30 s, 3 h 5 min, 2 d 4 h.
 pub(super) fn human_seconds(seconds: u64) -> String {
     const UNITS: [(u64, &str); 4] = [(86_400, "d"), (3_600, "h"), (60, "min"), (1, "s")];
     let Some(first) = UNITS.iter().position(|(unit, _)| seconds >= *unit) else { return "0 s".to_owned() };
@@ -97,7 +97,7 @@ pub(super) fn human_seconds(seconds: u64) -> String {
     }
 }
 
-/// An optional value, `-` where there is none.
+/// Formats an optional value, with `-` for `None`.
 pub(super) fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }

@@ -1,4 +1,4 @@
-//! What is below a directory of this machine, one entry after another.
+//! Walks and lists local directories.
 
 use std::fs::{self, DirEntry, FileType, Metadata, ReadDir};
 use std::path::{Path, PathBuf};
@@ -6,20 +6,20 @@ use std::path::{Path, PathBuf};
 use super::error::CliError;
 use ringmaster_platform::local::Kind;
 
-/// What a walk comes upon; `names` lead to it from where the walk began.
+/// An entry that a walk yields. `names` are its path components below the root.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Found {
     File {
         path: PathBuf,
         names: Vec<String>,
     },
-    /// It follows its entries. It is empty if none of them is a file or a directory.
+    /// A directory is yielded after its entries. It is `empty` if none of them is a file or a directory.
     Directory {
         path: PathBuf,
         empty: bool,
         names: Vec<String>,
     },
-    /// Neither a file nor a directory. Links are not followed: what they point at may lie anywhere.
+    /// Neither a file nor a directory. Links are not followed, because they may point anywhere.
     Other {
         path: PathBuf,
         names: Vec<String>,
@@ -27,7 +27,7 @@ pub(super) enum Found {
     },
 }
 
-/// A walk in depth. It holds one open directory a level and no list of entries, however many there are.
+/// A depth-first walk. It holds one open directory per level, and never a list of entries.
 #[derive(Debug)]
 pub(super) struct Walk {
     open: Vec<Level>,
@@ -46,7 +46,7 @@ impl Walk {
         Ok(Self { open: vec![Level::new(root)?], names: Vec::new() })
     }
 
-    /// The next entry of the innermost directory; nothing where it has no more.
+    /// Advances by one entry. Returns `Some(Ok(None))` after entering a directory, and `None` at the end of the walk.
     fn next_entry(&mut self) -> Option<Result<Option<Found>, CliError>> {
         let level = self.open.last_mut()?;
         let entry = match level.entries.next() {
@@ -109,7 +109,7 @@ impl Level {
 /// One entry of a directory. Links are not followed.
 #[derive(Debug)]
 pub(super) struct Listed {
-    /// With replacement characters if it is not UTF-8.
+    /// The name, with replacement characters if it is not UTF-8.
     pub(super) name: String,
     /// An error if the entry cannot be read or its name is not UTF-8.
     pub(super) metadata: Result<Metadata, CliError>,

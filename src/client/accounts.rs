@@ -1,4 +1,4 @@
-//! The calls by which accounts are kept.
+//! Account management calls.
 
 use http::Method;
 
@@ -15,32 +15,32 @@ use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::versions::UserInfo;
 
 impl Directory {
-    /// An invitation, by which somebody makes one account.
+    /// Creates an invitation, which allows one signup.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller is no admin, as the next two.
+    /// Refused with `forbidden` if the caller is not an admin, as are all invitation calls.
     pub async fn make_invite(&self, ttl_ms: Option<u64>) -> Result<MadeInvite, ClientError> {
         self.call_json(&Request::change("/admin/invites", self.next_key(), &MakeInvite { ttl_ms })?).await
     }
 
-    /// The invitations that stand.
+    /// The valid invitations.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn invites(&self) -> Result<Invites, ClientError> {
         self.call_json(&Request::get("/admin/invites")).await
     }
 
     /// # Errors
-    /// Refused with `not_found` where it was used, or has ended.
+    /// Refused with `not_found` if the invitation was used or has expired.
     pub async fn revoke_invite(&self, invite_id: &str) -> Result<(), ClientError> {
         self.nothing("/admin/invites/revoke", &RevokeInvite { invite_id: invite_id.to_owned() }).await
     }
 
-    /// Another password for the caller. All other sessions end.
+    /// Changes the caller's password, and ends all other sessions.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the old one is wrong.
+    /// Refused with `forbidden` if the old password is wrong.
     pub async fn change_password(&self, change: &ChangePassword) -> Result<(), ClientError> {
         self.nothing("/password", change).await
     }
@@ -48,7 +48,7 @@ impl Directory {
     /// The caller's sessions.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn sessions(&self) -> Result<Sessions, ClientError> {
         self.call_json(&Request::get("/sessions")).await
     }
@@ -56,19 +56,19 @@ impl Directory {
     /// Ends one of the caller's sessions, or several.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such session.
+    /// Refused with `not_found` if there is no such session.
     pub async fn end_sessions(&self, end: &EndSessions) -> Result<(), ClientError> {
         match self.nothing("/sessions/end", end).await {
-            // An attempt whose answer was lost ended the session that asks.
+            // An earlier attempt, whose response was lost, has ended the current session.
             Err(error) if error.after_unknown && end.all && error.code() == Some(Code::Unauthenticated) => Ok(()),
             result => result,
         }
     }
 
-    /// A key by which a program acts for the caller.
+    /// Creates an access key, with which a program acts for the caller.
     ///
     /// # Errors
-    /// Refused with `forbidden` where a program asks, as the next two.
+    /// Refused with `forbidden` if the caller uses an access key, as are all key management calls.
     pub async fn make_key(&self, make: &MakeKey) -> Result<MadeKey, ClientError> {
         self.call_json(&Request::change("/keys", self.next_key(), make)?).await
     }
@@ -84,25 +84,25 @@ impl Directory {
     /// As [`Self::keys`], with each key's manage right and origin.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn list_keys(&self) -> Result<KeyList, ClientError> {
         self.call_json(&Request::get("/keys")).await
     }
 
-    /// The caller's keys that hold.
+    /// The caller's valid access keys.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn keys(&self) -> Result<Keys, ClientError> {
         self.call_json(&Request::get("/keys")).await
     }
 
-    /// Ends a key.
+    /// Revokes an access key.
     ///
     /// # Errors
-    /// Refused with `not_found` where the caller has no such key.
+    /// Refused with `not_found` if the caller has no such key.
     pub async fn revoke_key(&self, access_key: &str) -> Result<(), ClientError> {
-        // The server validates the rest. These would change the path.
+        // Reject only characters that would change the URL path; the server validates the rest.
         if access_key.len() < 3 || !access_key.bytes().all(|byte| byte.is_ascii_graphic() && !b"/\\?#%".contains(&byte))
         {
             return Err(ClientError::usage("this is not an access key: copy it from the list of your keys"));
@@ -111,70 +111,71 @@ impl Directory {
         self.call(&request).await.map(drop)
     }
 
-    /// One page of who did what, the oldest first.
+    /// One page of the audit log, the oldest first.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller is no admin.
+    /// Refused with `forbidden` if the caller is not an admin.
     pub async fn audit(&self, query: &AuditQuery) -> Result<Audit, ClientError> {
         let request = Request::get("/admin/audit").query_opt("from", query.from).query_opt("limit", query.limit);
         self.call_json(&request).await
     }
 
-    /// Says whether what strangers share with the caller waits until it is accepted.
+    /// Sets whether shares from unfamiliar users need the caller's acceptance.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn set_account(&self, account: &SetAccount) -> Result<(), ClientError> {
         self.nothing("/account", account).await
     }
 
-    /// Gives up what somebody shared with the caller, or with a group that the caller manages.
+    /// Leaves a share that was given to the caller, or to a group that the caller manages.
     ///
     /// # Errors
-    /// Refused with `not_found` where that itself was not shared.
+    /// Refused with `not_found` if the entry was not shared directly.
     pub async fn leave_share(&self, file: &FileName, group: Option<String>) -> Result<(), ClientError> {
         self.nothing("/shares/leave", &LeaveShare { file: file.clone(), group }).await
     }
 
-    /// Makes an account, whose user sets a password by the code.
+    /// Creates an account, and returns the one-time code for setting its password.
     ///
     /// # Errors
-    /// Refused with `already_exists` where the name is taken, `forbidden` where the caller is no admin, as the next three.
+    /// Refused with `already_exists` if the name is taken. All user administration is refused with `forbidden` if the
+    /// caller is not an admin.
     pub async fn add_user(&self, username: &str) -> Result<UserCode, ClientError> {
         self.call_json(&Request::change("/admin/users", self.next_key(), &AddUser { username: username.to_owned() })?)
             .await
     }
 
-    /// Takes a user's password away, who sets another one by the code.
+    /// Removes a user's password, and returns a one-time code for setting a new one.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such user.
+    /// Refused with `not_found` if there is no such user.
     pub async fn reset_user(&self, username: &str) -> Result<UserCode, ClientError> {
         let reset = ResetUser { username: username.to_owned() };
         self.call_json(&Request::change("/admin/users/reset", self.next_key(), &reset)?).await
     }
 
-    /// Disables or enables an account, or makes it an admin's or not.
+    /// Disables or enables an account, and grants or revokes admin rights.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such user, `forbidden` for the own account.
+    /// Refused with `not_found` if there is no such user, `forbidden` for the caller's own account.
     pub async fn set_user(&self, set: &SetUser) -> Result<UserInfo, ClientError> {
         self.call_json(&Request::change("/admin/users/set", self.next_key(), set)?).await
     }
 
-    /// Begins to remove an account: it is listed until everything is handed over.
+    /// Starts removing an account, which stays listed until its files have been handed over.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such user, `forbidden` for the own account, `too_many_requests` while a
-    /// backup is taken.
+    /// Refused with `not_found` if there is no such user, `forbidden` for the caller's own account, `too_many_requests`
+    /// while a backup is taken.
     pub async fn remove_user(&self, remove: &RemoveUser) -> Result<(), ClientError> {
         self.nothing("/admin/users/remove", remove).await
     }
 
-    /// Makes an account an admin's under a new password; this client's token is the cluster secret.
+    /// Makes an account an admin and sets its password. The client must authenticate with the cluster secret.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such account.
+    /// Refused with `not_found` if there is no such account.
     pub async fn reset_admin(&self, reset: &AdminReset) -> Result<Account, ClientError> {
         self.call_json(&Request::change("/admin-reset", self.next_key(), reset)?).await
     }

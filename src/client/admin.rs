@@ -7,20 +7,20 @@ use ringmaster_protocol::cluster_health::ClusterHealth;
 use ringmaster_protocol::safe_mode::{SafeMode, SafeModeChange};
 use ringmaster_protocol::{admin, api};
 
-/// Files of a plan that are named.
+/// The most files that a ring plan lists.
 const MOST_NAMED: usize = 20;
 
 impl Directory {
     /// # Errors
-    /// Refused with `forbidden` where the caller is no admin, as all of these.
+    /// Refused with `forbidden` if the caller is not an admin, as are all admin calls.
     pub async fn policy(&self) -> Result<admin::Policy, ClientError> {
         self.call_json(&Request::get("/admin/policy")).await
     }
 
-    /// Changes what is given, and answers with the whole.
+    /// Changes the given values, and returns the complete policy.
     ///
     /// # Errors
-    /// Refused with `invalid_request` where a value is out of bounds.
+    /// Refused with `invalid_request` if a value is out of bounds.
     pub async fn set_policy(&self, change: &admin::PolicyChange) -> Result<admin::Policy, ClientError> {
         self.call_json(&Request::change("/admin/policy", self.next_key(), change)?).await
     }
@@ -44,7 +44,7 @@ impl Directory {
     /// As [`Self::ring`], with the machines and the warnings about them. Any user may call it.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn ring_status(&self) -> Result<admin::RingStatus, ClientError> {
         self.call_json(&Request::get("/ring")).await
     }
@@ -52,15 +52,15 @@ impl Directory {
     /// As [`Self::ring_status`], with the free space of each file server.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn ring_report(&self) -> Result<admin::RingReport, ClientError> {
         self.call_json(&Request::get("/ring")).await
     }
 
-    /// Has a file server emptied, or takes it back.
+    /// Starts or cancels the drain of a file server.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such server.
+    /// Refused with `not_found` if there is no such server.
     pub async fn drain(&self, drain: &admin::Drain) -> Result<api::ServerInfo, ClientError> {
         self.call_json(&Request::change("/admin/drain", self.next_key(), drain)?).await
     }
@@ -68,7 +68,7 @@ impl Directory {
     /// Announces that a file server is restarted.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such server, with `invalid_request` for more than a day.
+    /// Refused with `not_found` if there is no such server, with `invalid_request` for more than a day.
     pub async fn restart(&self, restart: &admin::Restart) -> Result<api::ServerInfo, ClientError> {
         self.call_json(&Request::change("/admin/restart", self.next_key(), restart)?).await
     }
@@ -76,23 +76,23 @@ impl Directory {
     /// A token with which one new file server joins.
     ///
     /// # Errors
-    /// Refused with `invalid_request` where it is to hold for too long.
+    /// Refused with `invalid_request` if the lifetime is too long.
     pub async fn join_token(&self, asked: &admin::JoinTokenAsked) -> Result<admin::JoinTokenMade, ClientError> {
         self.call_json(&Request::change("/admin/join-token", self.next_key(), asked)?).await
     }
 
-    /// Has the cluster secret changed, where that is not under way.
+    /// Starts a rotation of the cluster secret, unless one is in progress.
     ///
     /// # Errors
-    /// Refused with `invalid_request` where a directory node cannot take part.
+    /// Refused with `invalid_request` if a directory node cannot take part.
     pub async fn change_secret(&self) -> Result<api::SecretChange, ClientError> {
         self.call_json(&Request::change("/admin/secret", self.next_key(), &serde_json::json!({}))?).await
     }
 
-    /// How far a change of the cluster secret is.
+    /// The progress of the secret rotation.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn secret_change(&self) -> Result<api::SecretChange, ClientError> {
         self.call_json(&Request::get("/admin/secret")).await
     }
@@ -100,15 +100,15 @@ impl Directory {
     /// Which failures the cluster survives now, and what to do. Any user may ask, also while there is no leader.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn health(&self) -> Result<ClusterHealth, ClientError> {
         self.call_json(&Request::get("/health")).await
     }
 
-    /// Whether safe mode is on, and what waits to be deleted. Any user may ask.
+    /// Whether safe mode is on, and the pending deletions. Any user may call it.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn safe_mode(&self) -> Result<SafeMode, ClientError> {
         self.call_json(&Request::get("/safe-mode")).await
     }
@@ -121,7 +121,7 @@ impl Directory {
         self.call_json(&Request::change("/admin/safe-mode", self.next_key(), change)?).await
     }
 
-    /// Forgets a file server on which nothing is left.
+    /// Removes an empty file server from the cluster.
     ///
     /// # Errors
     /// Refused with `not_empty` while a file has a copy there, with `invalid_request` while it is in use.
@@ -129,26 +129,26 @@ impl Directory {
         self.nothing("/admin/remove", &admin::Remove { server_id }).await
     }
 
-    /// Begins to level the file servers out, or stops that.
+    /// Starts or stops a rebalance.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn rebalance(&self, stop: bool) -> Result<(), ClientError> {
         self.nothing("/admin/rebalance", &admin::Rebalance { stop }).await
     }
 
-    /// Has one file server, or all that are up, check everything that they hold.
+    /// Starts a scrub on one file server, or on all that are up.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such server.
+    /// Refused with `not_found` if there is no such server.
     pub async fn scrub(&self, server_id: Option<u64>) -> Result<admin::Scrubbing, ClientError> {
         self.call_json(&Request::change("/admin/scrub", self.next_key(), &admin::Scrub { server_id })?).await
     }
 
-    /// What would become of files without some file servers: the whole of it.
+    /// Predicts the effect of losing the servers in `without`, summed over all pages.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such server.
+    /// Refused with `not_found` if there is no such server.
     pub async fn ring_plan(&self, without: &[u64]) -> Result<admin::RingPlan, ClientError> {
         let without = without.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
         let mut whole = admin::RingPlan::default();
@@ -169,18 +169,19 @@ impl Directory {
         }
     }
 
-    /// Takes a directory node in. The answer says how far that is; the same call again goes on with it.
+    /// Adds a directory node and returns the progress. Repeat the call to follow the change.
     ///
     /// # Errors
-    /// Refused with `invalid_request` where it cannot be taken in, with `change_under_way` while another change runs.
+    /// Refused with `invalid_request` if the node cannot be added, and with `change_under_way` while another change
+    /// runs.
     pub async fn add_member(&self, member: &admin::AddMember) -> Result<admin::MemberProgress, ClientError> {
         self.call_json(&Request::change("/admin/members", self.next_key(), member)?).await
     }
 
-    /// Who the directory nodes are, and an id for one more. For an operator, at the port for members.
+    /// The directory nodes, and an unused node id. For an operator, on the peer port.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn members(&self) -> Result<admin::Members, ClientError> {
         self.call_json(&Request::get("/members")).await
     }
@@ -188,24 +189,24 @@ impl Directory {
     /// As [`Self::add_member`], for an operator.
     ///
     /// # Errors
-    /// As there.
+    /// As for `add_member`.
     pub async fn take_in(&self, member: &admin::AddMember) -> Result<admin::MemberProgress, ClientError> {
         self.call_json(&Request::change("/members", self.next_key(), member)?).await
     }
 
-    /// Lets a directory node go for good. As [`Self::add_member`].
+    /// Removes a directory node permanently. Reports progress like [`Self::add_member`].
     ///
     /// # Errors
-    /// Refused with `invalid_request` where too few nodes would be left, with `change_under_way` while another change
+    /// Refused with `invalid_request` if too few nodes would be left, with `change_under_way` while another change
     /// runs.
     pub async fn remove_member(&self, member: &admin::RemoveMember) -> Result<admin::MemberProgress, ClientError> {
         self.call_json(&Request::change("/admin/members/remove", self.next_key(), member)?).await
     }
 
-    /// Has the cluster know a directory node at other addresses. As [`Self::add_member`].
+    /// Changes a directory node's addresses. Reports progress like [`Self::add_member`].
     ///
     /// # Errors
-    /// Refused with `invalid_request` where that node does not answer there, or says otherwise of itself.
+    /// Refused with `invalid_request` if the node does not respond there, or advertises other addresses.
     pub async fn set_address(&self, member: &admin::SetAddress) -> Result<admin::MemberProgress, ClientError> {
         self.call_json(&Request::change("/admin/members/address", self.next_key(), member)?).await
     }
@@ -226,10 +227,10 @@ impl Directory {
         self.call_json(&Request::get("/admin/check")).await
     }
 
-    /// Has another directory node lead.
+    /// Transfers leadership to another directory node.
     ///
     /// # Errors
-    /// Refused with `invalid_request` where that node cannot.
+    /// Refused with `invalid_request` if that node cannot lead.
     pub async fn transfer(&self, node_id: Option<u64>) -> Result<admin::MemberProgress, ClientError> {
         self.call_json(&Request::change("/admin/transfer", self.next_key(), &admin::Transfer { node_id })?).await
     }

@@ -1,4 +1,4 @@
-//! The sending of one attempt at one node, with its redirects.
+//! Sends one attempt of a call to one node, following redirects.
 
 use std::io;
 use std::pin::pin;
@@ -29,25 +29,24 @@ use ringmaster_protocol::api;
 use ringmaster_trust::{HttpClient, SendError};
 use ringmaster_types::simulation::tuned;
 
-/// How many redirects one attempt follows. One leads to the leader; another is an election on the way.
+/// The most redirects per attempt: one to the leader, and more if an election intervenes.
 const MAX_REDIRECTS: usize = 3;
 /// The part of a file that is in memory at a time.
 const CHUNK_BYTES: u64 = 256 * 1024;
-/// How often a running upload is looked at.
+/// How often a running upload is checked for progress.
 const WATCH_INTERVAL: Duration = Duration::from_millis(500);
-/// How long a body is held back when it is sent again, times the attempts that broke off so far, `MAX_HOLD_BACKS` at most.
-/// A node that refuses early closes the connection, and the refusal is lost when the body runs into the closed socket;
-/// with the body held back it arrives.
+/// The delay before a retry sends its body, per interrupted attempt, up to `MAX_DELAY_STEPS`. A node that rejects early
+/// closes the connection, and writing to the closed socket would lose its response.
 const HOLD_BACK: Duration = Duration::from_millis(100);
 const MAX_HOLD_BACKS: u32 = 4;
-/// A body of no more than this is in the node's hands before it can refuse: it is not held back.
+/// A body up to this size arrives before the node can reject it, and needs no delay.
 const SMALL_BODY: u64 = 64 * 1024;
-/// A body of no more than this is soon sent again: a tenth of a second at 300 Mbit/s.
+/// A body up to this size is cheap to resend: a tenth of a second at 300 Mbit/s.
 const CHEAP_BODY: u64 = 4 * 1024 * 1024;
-/// The slowest that file servers sync and copy what was sent, for the time until the answer.
+/// The lowest assumed rate at which file servers sync and copy data. It extends the response timeout.
 const SETTLE_BYTES_PER_SECOND: u64 = 16 * 1024 * 1024;
 
-/// What every attempt needs: connections, the nodes that may get the token, and the token.
+/// The state that all attempts share: the connections, the token, and the nodes that may receive it.
 #[derive(Clone)]
 pub(super) struct Wire {
     pub(super) http: HttpClient,
@@ -58,11 +57,12 @@ pub(super) struct Wire {
     pub(super) repeats: Arc<RetryBudget>,
 }
 
-/// What the sender of a body and its watcher share.
+/// Shared between an upload's body stream and its stall detection.
 #[derive(Debug, Default)]
 struct Transfer {
     sent: AtomicU64,
-    /// All of it was handed to the network. Before that no server can have taken the whole, and none keeps a part.
+    /// The whole body was handed to the network. Until then the upload cannot have taken effect, because servers keep
+    /// no partial body.
     finished: AtomicBool,
     broken: Mutex<Option<io::Error>>,
 }
@@ -73,7 +73,7 @@ impl Wire {
         Self { http, nodes: Arc::new(nodes), limits, token: None, probes, repeats }
     }
 
-    /// For a call under `key`; without one where it changes nothing.
+    /// The retry state of one call. `key` is its idempotency key; `None` for a read.
     pub(super) fn attempts<'a>(&'a self, clock: &'a SharedClock, key: Option<String>) -> Attempts<'a> {
         Attempts::new(&self.limits, &self.nodes, &self.repeats, clock, key)
     }
@@ -91,7 +91,7 @@ impl Wire {
         if let Failure::NotNow { retry_after, .. } = &mut failure
             && self.nodes.another_is_fresh(node)
         {
-            // The node spoke for itself alone: another one may not be cut off.
+            // `Retry-After` applies only to that node; another may be available now.
             *retry_after = None;
         }
         if !matches!(failure, Failure::Final(_)) {
@@ -100,8 +100,8 @@ impl Wire {
         Err(failure)
     }
 
-    /// One attempt at one node, with its redirects followed: the head of a 2xx answer. `breaks` attempts broke off
-    /// before. Takes as long as `limit`, or for an upload as long as it moves.
+    /// Makes one attempt, following redirects, and returns the head of a 2xx response. `interruptions` counts earlier
+    /// interrupted attempts. The timeout is `limit`, but an upload continues while it makes progress.
     #[inline(never)]
     pub(super) fn attempt<'a>(
         &'a self,
@@ -123,7 +123,7 @@ impl Wire {
                     headers.insert(AUTHORIZATION, token.clone());
                 }
                 if matches!(request.body, RequestBody::Source(_)) && !node.leads && !ticket {
-                    // A node that does not lead then does the upload itself, and the body is not sent twice.
+                    // A follower then handles the upload itself, so the body is not sent twice.
                     headers.insert(HeaderName::from_static(api::ROUTING), HeaderValue::from_static("forward"));
                 }
                 let response = match &request.body {
@@ -256,8 +256,8 @@ impl Wire {
 }
 
 impl Wire {
-    /// What a broken exchange means: without a connection nothing was sent. Where no node shows a certificate that is
-    /// believed, it is of no use to go on.
+    /// Classifies a transport error. A failed connect means that nothing was sent. The failure is final if no node has
+    /// a trusted certificate.
     pub(super) fn broken(&self, url: &Url, error: SendError) -> Failure {
         let node = origin(url);
         match error.distrust() {

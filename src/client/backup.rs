@@ -21,16 +21,16 @@ use ringmaster_protocol::{admin, restore};
 use ringmaster_types::{BlobId, ContentId, Sha256};
 
 impl Directory {
-    /// Keeps garbage from going for a while.
+    /// Suspends garbage collection for a limited time, or renews such a hold.
     ///
     /// # Errors
-    /// Refused with `not_found` where it was to be renewed and has ended.
+    /// Refused with `not_found` if the hold to renew has ended.
     pub async fn hold(&self, hold: &admin::Hold) -> Result<(), ClientError> {
         self.nothing("/admin/backup/hold", hold).await
     }
 
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn release(&self, hold_id: &str) -> Result<(), ClientError> {
         self.nothing("/admin/backup/release", &admin::Release { hold_id: hold_id.to_owned() }).await
     }
@@ -38,11 +38,11 @@ impl Directory {
     /// Writes the cluster's index to a file, durably.
     ///
     /// # Errors
-    /// As every call. The file then holds a part of it, or nothing.
+    /// When the call fails. The file is then incomplete.
     pub async fn backup_index(&self, to: &Path) -> Result<u64, ClientError> {
         let mut attempts = self.wire.attempts(&self.clock, None);
         loop {
-            // Of another moment in each attempt, so what came of the last one is of no use.
+            // Each attempt streams a different snapshot, so it cannot resume the previous one.
             let begun = tokio::time::Instant::now();
             let mut landing = Landing::create(to).await?;
             match self.fetch_on(&Request::get("/admin/backup/index"), &attempts, &mut landing).await {
@@ -57,9 +57,8 @@ impl Directory {
         }
     }
 
-    /// Writes the bytes of a blob to a file, durably; their number and digest are for the caller to compare. A stream
-    /// that breaks off goes on where it stopped. Unless `patient`, a cluster that says that no copy can be read is believed at
-    /// once.
+    /// Writes a blob to a file durably, and returns its size and digest for the caller to verify. An interrupted stream
+    /// is resumed. A response that no copy is available is retried only with `retry_unavailable`.
     ///
     /// # Errors
     /// As [`Self::backup_index`].
@@ -93,21 +92,21 @@ impl Directory {
     }
 
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn restore_status(&self) -> Result<restore::Status, ClientError> {
         self.call_json(&Request::get("/restore")).await
     }
 
     /// # Errors
-    /// Refused where the cluster is in use, as all of these.
+    /// Refused if the cluster is in use, as are all restore steps.
     pub async fn restore_rows(&self, rows: &restore::Rows) -> Result<(), ClientError> {
         self.nothing("/restore/rows", rows).await
     }
 
-    /// Those of `content_ids` that are not there yet.
+    /// The subset of `content_ids` that has not been restored yet.
     ///
     /// # Errors
-    /// As every call.
+    /// When the request fails or is refused.
     pub async fn restore_missing(&self, content_ids: Vec<String>) -> Result<Vec<String>, ClientError> {
         let request = Request::change("/restore/missing", self.next_key(), &restore::Contents { content_ids })?;
         Ok(self.call_json::<restore::Contents>(&request).await?.content_ids)
@@ -116,7 +115,7 @@ impl Directory {
     /// Stores a content of a backup; `row` is its row of the index.
     ///
     /// # Errors
-    /// Refused with `checksum_mismatch` where the bytes are not those of the row.
+    /// Refused with `checksum_mismatch` if the bytes are not those of the row.
     pub async fn restore_content(
         &self,
         backup: &Sha256,
@@ -132,12 +131,12 @@ impl Directory {
     }
 
     /// # Errors
-    /// Refused where something is still missing.
+    /// Refused if something is still missing.
     pub async fn restore_done(&self, done: &restore::Done) -> Result<(), ClientError> {
         self.nothing("/restore/done", done).await
     }
 
-    /// One attempt: what an answer has is put behind what came before.
+    /// Makes one attempt, and appends the response body to `sink`.
     async fn fetch_on(
         &self,
         request: &Request,
@@ -154,7 +153,7 @@ impl Directory {
     }
 }
 
-/// A file that bytes arrive in, over several attempts.
+/// Writes and hashes a download, across several attempts.
 struct Landing<'a> {
     path: &'a Path,
     file: Arc<fs::File>,
@@ -166,7 +165,7 @@ struct Landing<'a> {
 
 impl<'a> Landing<'a> {
     async fn create(path: &'a Path) -> Result<Self, ClientError> {
-        // Everybody's bytes, for nobody but whoever backs up.
+        // The file holds other users' data, so only its owner may read it.
         match fs::create_private(path) {
             Ok(file) => Ok(Self { path, file: Arc::new(file), writing: None, hash: Hasher::new(), size: 0 }),
             Err(error) => Err(cannot_write(path, &error)),

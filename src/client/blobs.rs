@@ -1,5 +1,4 @@
-//! What a directory node asks of file servers, behind a small trait, so that a simulation can put file servers of its
-//! own in their place.
+//! The calls that a directory node makes to file servers, behind a trait so that a simulation can replace them.
 
 pub mod http;
 
@@ -17,18 +16,17 @@ use ringmaster_protocol::blob::Digests;
 use ringmaster_protocol::safe_mode::LogPosition;
 use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, ServerUuid, Sha256};
 
-/// Where a file server is, and which one is expected there: another that answers at the same address is not the one
-/// asked for.
+/// A file server's URL and expected identity. A different server at the same URL is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ServerAddress {
     pub server_id: ServerId,
     pub epoch: Epoch,
-    /// By which its certificate is known.
+    /// The identity in the server's certificate.
     pub uuid: ServerUuid,
     pub url: String,
 }
 
-/// A file server's word that a copy is durable on its disk.
+/// A file server's receipt for a copy that is durable on its disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredCopy {
     pub cluster_id: ClusterId,
@@ -39,38 +37,39 @@ pub struct StoredCopy {
     pub sha256: Sha256,
 }
 
-/// The bytes of a blob on their way. An error ends the stream.
+/// The streamed bytes of a blob. An error ends the stream.
 pub type Body = BoxStream<'static, Result<Bytes, BlobError>>;
 
 /// A copy that is being read.
 pub struct OpenCopy {
-    /// Of the whole copy, by the server's record of it. Nothing for an empty range, and for small parts from an earlier release.
+    /// The digest of the whole copy, as the server has recorded it. `None` for an empty range, and for small ranges
+    /// from an earlier release.
     pub sha256: Option<Sha256>,
     pub body: Body,
 }
 
-/// Why a file server did not do what it was asked.
+/// Why a call to a file server failed.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum BlobError {
-    /// Refused connection, broken connection, or an answer that is none: the server may be dead.
+    /// The connection was refused or lost, or the response was invalid. The server may be down.
     #[error("file server {server_id} cannot be reached: {cause}")]
     Unreachable { server_id: ServerId, cause: String },
-    /// It does not hold the blob, or holds another copy of it than the one named.
+    /// The server does not have the blob, or has a different copy of it.
     #[error("file server {server_id} does not hold the copy")]
     Missing { server_id: ServerId },
-    /// Its copy fails its checksums, or has another digest than the blob.
+    /// The copy fails its checksums, or its digest differs from the blob's.
     #[error("the copy on file server {server_id} is damaged")]
     Corrupt { server_id: ServerId },
-    /// Its disk is full, or the blob is larger than allowed.
+    /// The disk is full, or the blob is larger than allowed.
     #[error("file server {server_id} has no free space for the blob")]
     Full { server_id: ServerId },
-    /// Its disk takes no writes; what is on it can be read.
+    /// The disk refuses writes, but is still readable.
     #[error("the disk of file server {server_id} is not writable: {cause}")]
     Unwritable { server_id: ServerId, cause: String },
-    /// It refuses: another cluster, server or epoch than expected, or an expired capability.
+    /// The request names the wrong cluster, server or epoch, or its capability has expired.
     #[error("file server {server_id} rejected the request: {cause}")]
     Refused { server_id: ServerId, cause: String },
-    /// The sender of a body broke off; the server keeps nothing.
+    /// The sender interrupted the body; the server stores nothing.
     #[error("the body was interrupted: {0}")]
     BodyBroken(String),
 }
@@ -85,7 +84,7 @@ fn cancelled() -> BlobError {
 pub struct PutCopy {
     pub blob_id: BlobId,
     pub copy_id: CopyId,
-    /// The exact size where it is known before the body.
+    /// The exact size, if it is known in advance.
     pub length: Option<u64>,
     /// The server stores no more than this many bytes.
     pub max_bytes: u64,
@@ -100,19 +99,20 @@ pub struct CopyOrder {
     pub source: ServerAddress,
     pub size: u64,
     pub sha256: Sha256,
-    /// How fast the bytes may be fetched; as fast as they come where it is `None`.
+    /// The rate limit of the transfer; `None` for unlimited.
     pub bytes_per_second: Option<u64>,
-    /// Copies of the blob on the target that are listed for deletion: whichever of them is there gives way to the new one.
+    /// Obsolete copies of the blob on the target that the new copy may replace.
     pub replaces: Vec<CopyId>,
 }
 
 /// The calls of a file server's blob store. Dropping a future or a stream ends the call.
 pub trait Blobs: Send + Sync + 'static {
-    /// Streams a new copy; answers once it is durable.
+    /// Streams a new copy, and returns once it is durable.
     fn put(&self, to: &ServerAddress, copy: PutCopy, body: Body) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
-    /// As [`Blobs::put`], for a sender that hashes the body, so that the server need not. `digests` is awaited after the end of
-    /// the body, and nothing is stored before that; `None` aborts the call. The error is `Corrupt` if the server's CRC differs.
+    /// As [`BlobClient::put`], for a sender that hashes the body, so that the server need not. `digests` is awaited
+    /// after the end of the body, and nothing is stored before that; `None` aborts the call. The error is `Corrupt` if
+    /// the server's CRC differs.
     ///
     /// A server of an earlier release computes the SHA-256 itself, so the caller must still compare the receipt.
     fn put_hashed(
@@ -127,8 +127,8 @@ pub trait Blobs: Send + Sync + 'static {
         self.put(to, PutCopy { length: None, ..copy }, body.chain(abort).boxed())
     }
 
-    /// Stores a new copy of at most [`MAX_COPY_BYTES`] that is in memory as a whole; answers once it is durable. Copies for one
-    /// server that come while others are under way go together. Whoever drops the future leaves open whether it is stored.
+    /// Stores a buffered copy of at most [`MAX_COPY_BYTES`], and returns once it is durable. Concurrent copies for one
+    /// server are batched. If the future is dropped, the copy may still be stored.
     fn put_small(&self, to: &ServerAddress, copy: BatchedCopy) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
     /// The bytes in `range` (all of them where it is `None`), checked against their chunk checksums by the server.
@@ -142,12 +142,12 @@ pub trait Blobs: Send + Sync + 'static {
     /// Asks whether the server holds the blob, without its bytes.
     fn head(&self, at: &ServerAddress, blob_id: BlobId) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
-    /// Has `to` fetch a copy from another file server; answers once it is verified and durable.
+    /// Makes `to` fetch a copy from another file server, and returns once it is verified and durable.
     fn copy(&self, to: &ServerAddress, order: CopyOrder) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
-    /// Has the server read every chunk of a copy of `size` bytes against its checksum, on its own disk; answers with a
-    /// receipt under its present epoch. `Missing` where it holds no copy or another one, `Corrupt` where the copy is
-    /// damaged. It reads as fast as the disk gives it where `bytes_per_second` is nothing.
+    /// Makes the server verify every chunk of a copy of `size` bytes, and returns a receipt for its current epoch.
+    /// Fails with `Missing` if it lacks that copy, and `Corrupt` if the copy is damaged. `bytes_per_second` limits the
+    /// read rate.
     fn verify(
         &self,
         at: &ServerAddress,
@@ -157,13 +157,13 @@ pub trait Blobs: Send + Sync + 'static {
         bytes_per_second: Option<u64>,
     ) -> BoxFuture<'static, Result<StoredCopy, BlobError>>;
 
-    /// Deletes exactly the copy named. A copy that is not there is no error. `CopyId(0)` deletes the copy only if it is
-    /// damaged so that nobody can tell which one it was.
+    /// Deletes exactly this copy; a missing copy is not an error. `CopyId(0)` deletes a copy only if damage has made
+    /// its id unreadable.
     fn delete(&self, at: &ServerAddress, blob_id: BlobId, copy_id: CopyId)
     -> BoxFuture<'static, Result<(), BlobError>>;
 
-    /// As [`Blobs::delete`], for a copy that the directory lists as garbage at `position`. A server that has been sent a later
-    /// position refuses.
+    /// As [`BlobClient::delete`], for a copy that the directory lists as garbage at `position`. A server that has been
+    /// sent a later position refuses.
     fn erase(
         &self,
         at: &ServerAddress,
@@ -173,7 +173,7 @@ pub trait Blobs: Send + Sync + 'static {
         self.delete(at, blob_id, copy_id)
     }
 
-    /// Has the server read and check everything that it holds; answers once it has begun.
+    /// Starts a scrub of all copies on the server, without waiting for it to finish.
     fn scrub(&self, at: &ServerAddress) -> BoxFuture<'static, Result<(), BlobError>>;
 
     /// Sends the directory's log position, and returns the highest one that the server has received. `None` if the server

@@ -59,7 +59,7 @@ impl Directory {
         self.call(&Request::change("/buckets/settings", self.next_key(), change)?).await.map(drop)
     }
 
-    /// One page of what lifecycle rules would remove now. Nothing is changed.
+    /// One page of the items that lifecycle rules would remove now. Nothing is changed.
     ///
     /// # Errors
     /// `invalid_request` if the rules are not valid.
@@ -67,7 +67,7 @@ impl Directory {
         self.call_json(&Request::change("/buckets/dry-run", self.next_key(), asked)?).await
     }
 
-    /// Makes a published name lead to the shared bucket in the caller's S3 requests, or stops that.
+    /// Sets whether a published name resolves to the shared bucket in the caller's S3 requests.
     ///
     /// # Errors
     /// `not_found` if no accessible bucket has published the name.

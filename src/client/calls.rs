@@ -1,4 +1,4 @@
-//! The calls that move no file: one method for each endpoint of the directory that a user may call.
+//! Calls that transfer no file data: one method per user endpoint of the directory.
 
 use std::time::Duration;
 
@@ -16,12 +16,12 @@ use ringmaster_protocol::fs::{Posix, WithPosix};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sharing;
 
-/// Which page of a listing.
+/// Selects a page of a listing.
 #[derive(Clone, Debug, Default)]
 pub struct Page {
-    /// Where the page before ended: its `next_cursor`.
+    /// The `next_cursor` of the previous page.
     pub cursor: Option<String>,
-    /// The most entries; the server's default where it is not given.
+    /// Maximum number of entries; `None` selects the server's default.
     pub limit: Option<u32>,
 }
 
@@ -32,20 +32,20 @@ struct PosixListing {
 }
 
 impl Directory {
-    /// Makes an account. The first one of a cluster is its admin's, and needs the setup code.
+    /// Creates an account. A cluster's first account is its admin, and requires the setup code.
     ///
     /// # Errors
-    /// Refused with `already_exists` where the name is taken, `forbidden` where the code or the invitation is wrong.
+    /// `already_exists` if the name is taken, `forbidden` if the code or the invitation is wrong.
     pub async fn signup(&self, signup: &Signup) -> Result<api::Account, ClientError> {
         let request = Request::change("/signup", self.next_key(), signup)?.anonymous();
         match self.call_json(&request).await {
-            // Nobody is logged in yet, so no operation id holds. The account may be the one that a lost answer was
-            // about; whoever has its password may as well have made it.
+            // Idempotency keys require a login. An attempt whose response was lost may have created the account, so the
+            // signup counts as successful if the password works.
             Err(error) if error.after_unknown && error.code() == Some(Code::AlreadyExists) => {
                 let Ok(login) = self.login(&signup.username, &signup.password).await else { return Err(error) };
                 let user_id = login.user_id;
                 if let Ok(directory) = self.clone().with_token(Some(login.token)) {
-                    // The session was for the question only; one that stays runs out by itself.
+                    // The session only tested the password. If logout fails, the session expires.
                     let _ = directory.logout().await;
                 }
                 Ok(api::Account { user_id, username: signup.username.clone() })
@@ -57,13 +57,13 @@ impl Directory {
     /// Opens a session. The token is for [`Directory::with_token`].
     ///
     /// # Errors
-    /// Refused with `unauthenticated` where name and password do not fit.
+    /// `unauthenticated` if the name or the password is wrong.
     pub async fn login(&self, username: &str, password: &str) -> Result<api::Login, ClientError> {
         self.login_with(LogIn { username: username.to_owned(), password: password.to_owned(), new_password: None })
             .await
     }
 
-    /// The same by a one-time code, which sets the password.
+    /// Opens a session with a one-time code and sets a new password.
     ///
     /// # Errors
     /// As [`Self::login`].
@@ -79,36 +79,36 @@ impl Directory {
     /// Ends the session of this client's token.
     ///
     /// # Errors
-    /// Refused with `unauthenticated` where there is none.
+    /// `unauthenticated` if there is no session.
     pub async fn logout(&self) -> Result<(), ClientError> {
         match self.nothing("/logout", &serde_json::json!({})).await {
-            // An attempt whose answer was lost ended it.
+            // An attempt whose response was lost ended the session.
             Err(error) if error.after_unknown && error.code() == Some(Code::Unauthenticated) => Ok(()),
             result => result,
         }
     }
 
     /// # Errors
-    /// Refused where the caller does not own the file, or there is no such user.
+    /// Refused if the caller does not own the file, or the user does not exist.
     pub async fn share(&self, share: &sharing::Share) -> Result<sharing::Granted, ClientError> {
         self.call_json(&Request::change("/share", self.next_key(), share)?).await
     }
 
     /// # Errors
-    /// Refused where the caller does not own the file.
+    /// Refused if the caller does not own the file.
     pub async fn unshare(&self, unshare: &sharing::Unshare) -> Result<(), ClientError> {
         self.nothing("/unshare", unshare).await
     }
 
-    /// Who has access to a file or a directory, because it or one above it was shared.
+    /// Lists the shares of a file or directory, including those of its ancestors.
     ///
     /// # Errors
-    /// Refused where the caller does not own it.
+    /// Refused if the caller is not the owner.
     pub async fn shares(&self, file: &api::FileName) -> Result<sharing::Shares, ClientError> {
         self.call_json(&Request::get("/share").file(file)).await
     }
 
-    /// One page of what others have shared with the user.
+    /// One page of the entries shared with the user.
     ///
     /// # Errors
     /// As every call.
@@ -116,7 +116,7 @@ impl Directory {
         self.call_json(&Request::get("/shared").page(page)).await
     }
 
-    /// What strangers have shared with the user, who has not answered yet.
+    /// Lists the shares that the user has not yet accepted or declined.
     ///
     /// # Errors
     /// As every call.
@@ -125,12 +125,12 @@ impl Directory {
     }
 
     /// # Errors
-    /// Refused with `not_found` where nothing of that id waits.
+    /// `not_found` if no share with that id is pending.
     pub async fn answer_share(&self, answer: &sharing::AnswerShare) -> Result<(), ClientError> {
         self.nothing("/shares/answer", answer).await
     }
 
-    /// One page of all that the user can reach, own and shared, whose path starts with `prefix`.
+    /// One page of the user's own and shared entries whose path starts with `prefix`.
     ///
     /// # Errors
     /// As every call.
@@ -138,7 +138,7 @@ impl Directory {
         self.call_json(&Request::get("/all").query_opt("prefix", prefix).page(page)).await
     }
 
-    /// All that the user can reach, fetched page by page as it is taken.
+    /// Streams the user's own and shared entries, fetching pages on demand.
     pub fn all_entries(&self, prefix: Option<String>) -> impl Stream<Item = Result<api::Stat, ClientError>> + use<> {
         let directory = self.clone();
         entries(move |page| {
@@ -150,7 +150,7 @@ impl Directory {
     /// One page of a directory's children.
     ///
     /// # Errors
-    /// Refused where it is no directory.
+    /// Refused if the entry is not a directory.
     pub async fn list(&self, directory: &api::FileName, page: &Page) -> Result<api::Listing, ClientError> {
         self.call_json(&Request::get("/list").file(directory).page(page)).await
     }
@@ -169,7 +169,7 @@ impl Directory {
         self.call_json(&Request::get("/search").file(directory).query("q", text).page(page)).await
     }
 
-    /// A directory's children, fetched page by page as they are taken.
+    /// Streams a directory's children, fetching pages on demand.
     pub fn list_entries(&self, name: api::FileName) -> impl Stream<Item = Result<api::Stat, ClientError>> + use<> {
         let directory = self.clone();
         entries(move |page| {
@@ -204,21 +204,21 @@ impl Directory {
     }
 
     /// # Errors
-    /// Refused with `not_found` where there is nothing, or nothing that the caller may see.
+    /// `not_found` if the entry does not exist or is not visible to the caller.
     pub async fn stat(&self, file: &api::FileName) -> Result<api::Stat, ClientError> {
         self.call_json(&Request::get("/stat").file(file)).await
     }
 
     /// # Errors
-    /// Refused with `already_exists` where the path is taken.
+    /// `already_exists` if the path is taken.
     pub async fn mkdir(&self, mkdir: &api::Mkdir) -> Result<api::Stat, ClientError> {
         self.call_json(&Request::change("/mkdir", self.next_key(), mkdir)?).await
     }
 
-    /// Named so because `move` is a keyword.
+    /// Moves or renames an entry.
     ///
     /// # Errors
-    /// Refused where the target exists, or the file is locked.
+    /// Refused if the target exists or the file is locked.
     pub async fn rename(&self, rename: &api::Move) -> Result<api::Stat, ClientError> {
         self.call_json(&Request::change("/move", self.next_key(), rename)?).await
     }
@@ -230,14 +230,14 @@ impl Directory {
     }
 
     /// # Errors
-    /// Refused with `locked` where somebody has a lock, the caller included.
+    /// `locked` if the file is already locked, even by the caller.
     pub async fn lock(&self, file: &api::FileName, ttl: Option<Duration>) -> Result<api::Locked, ClientError> {
         let body = api::Lock { file: file.clone(), ttl_ms: ttl.map(milliseconds), depth: None };
         self.call_json(&Request::change("/lock", self.next_key(), &body)?).await
     }
 
     /// # Errors
-    /// Refused with `locked` where the token is not that of a lock that still holds.
+    /// `locked` if the token does not belong to an active lock.
     pub async fn renew(&self, lock_token: &str, ttl: Option<Duration>) -> Result<api::Locked, ClientError> {
         let body = api::Renew { lock_token: Some(lock_token.to_owned()), ttl_ms: ttl.map(milliseconds) };
         self.call_json(&Request::change("/renew", self.next_key(), &body)?).await
@@ -249,10 +249,10 @@ impl Directory {
         self.nothing("/unlock", &api::Unlock { lock_token: Some(lock_token.to_owned()) }).await
     }
 
-    /// Ends somebody else's lock: the owner of the tree may, and an admin.
+    /// Breaks another user's lock. Allowed for the owner of the tree and for admins.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is none.
+    /// `not_found` if there is no lock.
     pub async fn break_lock(&self, file: &api::FileName) -> Result<(), ClientError> {
         self.nothing("/locks/break", &api::BreakLock { file: file.clone() }).await
     }
@@ -283,19 +283,19 @@ impl Directory {
         self.call_json(&Request::get("/replication")).await
     }
 
-    /// Whether a node is alive. Asked once: a probe that is repeated until it is true says nothing. Use
-    /// [`Directory::at`] to ask a certain node.
+    /// Checks that a node is alive, without retries, which would hide a failure. Use [`Directory::at`] to select the
+    /// node.
     ///
     /// # Errors
-    /// [`super::ErrorKind::Unavailable`] where it is not.
+    /// [`super::ErrorKind::Unavailable`] if the node is not alive.
     pub async fn healthz(&self) -> Result<(), ClientError> {
         self.probe("/healthz").await
     }
 
-    /// Whether a node is ready to serve: it knows a leader, has applied the log, and can write. Asked once.
+    /// Checks, without retries, that a node knows a leader, has applied the log and can write.
     ///
     /// # Errors
-    /// [`super::ErrorKind::Unavailable`] where it is not.
+    /// [`super::ErrorKind::Unavailable`] if the node is not ready.
     pub async fn readyz(&self) -> Result<(), ClientError> {
         self.probe("/readyz").await
     }
@@ -317,7 +317,7 @@ impl Directory {
         }
     }
 
-    /// A change that is answered by 204.
+    /// Sends a change whose response is 204 No Content.
     pub(super) async fn nothing(&self, path: &'static str, body: &impl Serialize) -> Result<(), ClientError> {
         self.call(&Request::change(path, self.next_key(), body)?).await.map(drop)
     }

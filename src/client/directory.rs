@@ -1,4 +1,4 @@
-//! The client of the directory: whom a call goes to, and how often.
+//! The directory client: node selection and retries.
 
 use std::fmt;
 use std::path::Path;
@@ -24,19 +24,19 @@ use ringmaster_trust::{Credentials, Expected, HttpClient, Members};
 
 /// How long finding the leader may take before a change goes to any node, which forwards it.
 const DISCOVERY_LIMIT: Duration = Duration::from_secs(2);
-/// How many nodes are asked for that.
+/// Maximum number of nodes queried to find the leader.
 const NODES_ASKED: usize = 3;
 
 /// A user's access to one cluster. Cheap to clone; clones share connections and what is known about the nodes.
 ///
-/// Reads go to any node. Changes prefer the leader, which is asked for once and remembered until it fails; every
-/// node takes them, so a wrong belief costs a detour and nothing else. Uploads and downloads hold a chunk in memory,
-/// whatever the size of the file.
+/// Reads go to any node. Changes prefer the leader, which is discovered once and cached until it fails. Every node
+/// accepts changes, so a stale leader only costs an extra hop. Uploads and downloads hold one chunk in memory, whatever
+/// the file size.
 #[derive(Clone)]
 pub struct Directory {
     pub(super) wire: Wire,
     pub(super) clock: SharedClock,
-    /// Where set, the key of every change in place of a fresh one.
+    /// If set, the idempotency key of every change, instead of a random one.
     key: Option<String>,
     learns: bool,
 }
@@ -46,7 +46,7 @@ impl Directory {
     /// token to one of them only after that node has proven its membership.
     ///
     /// # Errors
-    /// When an url is no `http://host:port` or `https://host:port`, or the token cannot be one.
+    /// If a URL is not `http://host:port` or `https://host:port`, or the token is malformed.
     pub fn new(urls: Vec<Url>, token: Option<String>) -> Result<Self, ClientError> {
         Self::with_limits(urls, token, Limits::default())
     }
@@ -59,7 +59,7 @@ impl Directory {
         Self::with_authority(urls, token, limits, None)
     }
 
-    /// As [`Self::with_limits`], believing the authorities of a PEM file besides those that this machine does.
+    /// As [`Self::with_limits`], trusting the CAs in a PEM file in addition to the system's.
     ///
     /// # Errors
     /// As [`Self::new`]; when the file cannot be read, or holds no certificate.
@@ -76,10 +76,11 @@ impl Directory {
         Self { wire, clock, key: None, learns: true }.with_token(token)
     }
 
-    /// A client for who calls as a member of the cluster, at the directory nodes' addresses for members; it keeps to these.
+    /// A client that authenticates as a cluster member. `urls` are the directory nodes' member addresses; no others are
+    /// discovered.
     ///
     /// # Errors
-    /// When an url is no `https://host:port`.
+    /// If a URL is not `https://host:port`.
     pub fn of_member(urls: Vec<Url>, credentials: Credentials, limits: Limits) -> Result<Self, ClientError> {
         let clock = SharedClock::system();
         let connect = limits.connect;
@@ -93,7 +94,7 @@ impl Directory {
         Ok(Self { wire, clock, key: None, learns: false })
     }
 
-    /// The same cluster for another user, or for nobody.
+    /// Replaces the token. `None` makes the client anonymous.
     ///
     /// # Errors
     /// When the token has characters that no header can carry.
@@ -110,7 +111,7 @@ impl Directory {
         Ok(self)
     }
 
-    /// The same cluster for the holder of an access key.
+    /// Authenticates with an access key.
     #[must_use]
     pub fn with_access_key(mut self, access_key: &str, secret_key: &str) -> Self {
         let encoded = BASE64_STANDARD.encode(format!("{access_key}:{secret_key}"));
@@ -120,17 +121,17 @@ impl Directory {
         self
     }
 
-    /// Sends the next changes under this key instead of fresh ones: to repeat a change whose outcome is unknown.
+    /// Sends later changes with this idempotency key, to retry a change whose outcome is unknown.
     #[must_use]
     pub fn with_key(mut self, key: impl Into<String>) -> Self {
         self.key = Some(key.into());
         self
     }
 
-    /// The same user at this node alone, without its fellows.
+    /// Returns a client with the same credentials that only contacts this node.
     ///
     /// # Errors
-    /// When the url is no `http://host:port` or `https://host:port`.
+    /// If the URL is not `http://host:port` or `https://host:port`.
     pub fn at(&self, url: Url) -> Result<Self, ClientError> {
         let nodes = Arc::new(Nodes::new(vec![url], false, self.clock.clone())?);
         Ok(Self { wire: Wire { nodes, ..self.wire.clone() }, learns: false, ..self.clone() })
@@ -140,7 +141,7 @@ impl Directory {
         self.key.clone().unwrap_or_else(|| format!("{:032x}", self.clock.random_u128()))
     }
 
-    /// Makes a call: attempts until one brings an answer, or none can.
+    /// Sends a request, retrying until it succeeds, fails permanently or runs out of time.
     #[inline(never)]
     pub(super) fn call<'a>(&'a self, request: &'a Request) -> BoxFuture<'a, Result<Answer, ClientError>> {
         Box::pin(async move {
@@ -166,7 +167,7 @@ impl Directory {
         self.call(request).await?.json()
     }
 
-    /// One attempt with the whole of its answer.
+    /// Makes one attempt and reads the complete response.
     pub(super) async fn whole_attempt(
         &self,
         node: &Chosen,
@@ -178,7 +179,7 @@ impl Directory {
         Answer::read(&node.url, response, limit).await
     }
 
-    /// The node for the next attempt; for a change, the leader, where anybody says who that is.
+    /// Chooses the node for the next attempt. Changes go to the leader if it can be discovered.
     pub(super) async fn node_for(&self, request: &Request, remaining: Duration) -> Chosen {
         let prefer_leader = request.key.is_some();
         if prefer_leader && self.learns && self.wire.token.is_some() && !self.wire.nodes.leader_known() {
@@ -187,7 +188,7 @@ impl Directory {
         self.wire.nodes.choose(prefer_leader || request.prefers_leader)
     }
 
-    /// Asks a few nodes, one after the other, until one says who leads.
+    /// Queries a few nodes in sequence until one reports the leader.
     async fn discover(&self, limit: Duration) {
         let deadline = Instant::now() + limit;
         for _ in 0..NODES_ASKED {
@@ -204,8 +205,8 @@ impl Directory {
                     }
                     self.wire.nodes.pass_on(&node);
                 }
-                // A refusal (say, of an old token) is for the call itself to meet. A node that cannot say who leads now
-                // may still be the one that does the work.
+                // The call itself will report a refusal, such as an expired token. A node that cannot name the leader
+                // now may still serve the call.
                 Err(Failure::Final(_) | Failure::NotNow { .. }) => return,
                 Err(failure @ (Failure::Unreachable { .. } | Failure::BrokeOff { .. } | Failure::Unknown { .. })) => {
                     self.wire.nodes.failed(&node, failure.is_silence());
@@ -216,8 +217,8 @@ impl Directory {
 }
 
 fn users_client(ca_file: Option<&Path>, connect_timeout: Duration) -> Result<reqwest::Client, ClientError> {
-    // No proxy: a token in plain HTTP goes to the cluster's own nodes only. No redirects: a body has to be
-    // opened anew for each, and a ticket takes the place of the token. No retries: they are made here.
+    // No proxy: a token in plain HTTP must only reach the cluster's nodes. No automatic redirects: each needs the body
+    // reopened and the token replaced by a ticket. No automatic retries: this client makes its own.
     ringmaster_trust::for_users(ca_file)
         .map_err(|error| ClientError::usage(format!("{error:#}")))?
         .retry(reqwest::retry::never())

@@ -1,4 +1,4 @@
-//! `/read`: files on their way out.
+//! File downloads through `/read`.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -18,56 +18,56 @@ use ringmaster_types::Sha256;
 /// The digest of the whole file (RFC 9530), whatever part of it is sent.
 pub(super) const REPR_DIGEST: HeaderName = HeaderName::from_static("repr-digest");
 
-/// Which part of which version is read.
+/// Selects the byte range and version to read.
 #[derive(Clone, Debug, Default)]
 pub struct ReadOptions {
     /// The first byte; 0 for the whole file.
     pub from: u64,
-    /// The byte after the last one; to the end where it is not given.
+    /// The exclusive end of the range; `None` reads to the end of the file.
     pub to: Option<u64>,
-    /// An etag: the read is refused where another version is there.
+    /// The read is refused unless the file has this etag.
     pub if_match: Option<String>,
-    /// An older version; the present one where it is not given.
+    /// An older version; `None` selects the current one.
     pub version: Option<u64>,
 }
 
-/// What a finished download was.
+/// The result of a completed download.
 #[derive(Clone, Debug)]
 pub struct Downloaded {
     pub head: ReadHead,
     /// How many bytes were written.
     pub bytes: u64,
-    /// Whether they were compared with the file's digest. Bytes that differ from it are an error, so `false` says
-    /// that a part was read, or that the node sent no digest.
+    /// Whether the data was checked against the file's digest. A mismatch is an error, so `false` means that a range
+    /// was read or the node sent no digest.
     pub verified: bool,
 }
 
-/// What a node says about a file beside its bytes.
+/// File metadata from the headers of a read response.
 #[derive(Clone, Debug, Default)]
 pub struct ReadHead {
     pub etag: Option<String>,
     pub content_type: Option<String>,
-    /// Of the whole file.
+    /// The digest of the entire file.
     pub sha256: Option<Sha256>,
-    /// Of the whole file, in bytes.
+    /// The size of the entire file, in bytes.
     pub size: Option<u64>,
 }
 
-/// What was received so far, over all attempts.
+/// The state of a download across all attempts.
 struct Received {
-    /// In the file: where the next byte belongs.
+    /// The file offset of the next byte.
     offset: u64,
     hasher: Option<Hasher>,
     head: Option<ReadHead>,
 }
 
 impl Directory {
-    /// Reads a file into `to`, in constant memory. A stream that breaks off goes on at another node at the byte where
-    /// it stopped, in the same version. The whole file is compared with its digest; `to` has its bytes by then,
-    /// so keep them aside until this returns.
+    /// Reads a file into `to`, in constant memory. An interrupted stream resumes on another node at the same offset and
+    /// version. A full read is checked against the digest only after `to` has received the data, so do not use the data
+    /// until this returns.
     ///
     /// # Errors
-    /// Refused with `version_conflict` where the file was replaced between two parts of it.
+    /// `version_conflict` if the file was replaced between two attempts.
     pub async fn read<W: AsyncWrite + Unpin>(
         &self,
         file: &api::FileName,
@@ -103,7 +103,7 @@ impl Directory {
         Ok(Downloaded { bytes: received.offset - options.from, head, verified })
     }
 
-    /// What `/read` says about a file without its bytes.
+    /// Returns the metadata that `/read` reports, without the data.
     ///
     /// # Errors
     /// As [`Self::read`].
@@ -144,7 +144,7 @@ impl Directory {
         self.wire.noted(&node, result)
     }
 
-    /// Writes the body of one answer to `to`, until its end.
+    /// Writes one response body to `to`.
     async fn stream<W: AsyncWrite + Unpin>(
         &self,
         node: &url::Url,
@@ -169,7 +169,7 @@ impl Directory {
         let end = options.to.into_iter().chain(head.size).min();
         received.head.get_or_insert(head);
 
-        // A node that knows no ranges sends what was received before once more.
+        // A node that ignores the range resends data that was already received.
         let mut skip = received.offset - start;
         loop {
             let at = received.offset;
@@ -180,7 +180,8 @@ impl Directory {
                     Err(_) => Err(broke_off(format!("the stream stalled at byte {at}"))),
                 }
             };
-            // A node that was cut off in mid-file is left long before a file server that is slow.
+            // The liveness probe detects an unreachable node long before the stall timeout, which allows for slow file
+            // servers.
             let Some(chunk) = self.wire.while_it_lives(node, true, || 0, next).await? else { break };
             let passed_by = skip.min(chunk.len() as u64);
             skip -= passed_by;
@@ -226,7 +227,7 @@ fn sha256_of(digest: &str) -> Option<Sha256> {
     Some(Sha256(bytes.try_into().ok()?))
 }
 
-/// Where in the file an answer begins.
+/// The file offset at which a response starts.
 fn start_of(response: &Response) -> Result<u64, String> {
     if response.status() != http::StatusCode::PARTIAL_CONTENT {
         return Ok(0);

@@ -1,34 +1,33 @@
-//! What a call can end in, other than its answer.
+//! The errors of directory calls.
 
 use std::fmt;
 use std::io;
 
 use ringmaster_protocol::problem::{Code, Problem};
 
-/// Why a call did not end in its answer. `Display` gives one sentence for people; it never holds a token, a ticket
-/// or a password.
+/// A failed call. `Display` gives one readable sentence, which never contains a token, ticket or password.
 #[derive(Debug)]
 pub struct ClientError {
     kind: ErrorKind,
     message: String,
-    /// An attempt before this answer may have taken effect, so that the answer may be about its effect.
+    /// An earlier attempt may have taken effect, and so may have caused this error.
     pub(super) after_unknown: bool,
-    /// Why no node could do it, where the last one that was asked said so.
+    /// The reason for unavailability, if the last node contacted gave one.
     said: Option<Code>,
 }
 
-/// What the caller can conclude, and so what it should do next.
+/// Classifies an error by the conclusion that the caller can draw.
 #[derive(Debug)]
 pub enum ErrorKind {
-    /// A node gave a final answer: nothing was done, and the same request would be refused again.
+    /// A node rejected the request: nothing was done, and a retry would be refused too.
     Refused(Box<Problem>),
-    /// Nothing was done: no node could do it before the deadline.
+    /// Nothing was done: no node could serve the request before the deadline.
     Unavailable,
-    /// It may have been done. Only the same request under the same key tells.
+    /// The change may have been applied. Retry it with the same idempotency key to find out.
     OutcomeUnknown { key: String },
     /// The caller's arguments cannot be sent.
     Usage,
-    /// Reading or writing on this side failed, or an answer is not to be trusted.
+    /// Local I/O failed, or a response is invalid.
     Local(io::ErrorKind),
 }
 
@@ -46,7 +45,7 @@ impl ClientError {
         Self::of(ErrorKind::Unavailable, message.into())
     }
 
-    /// The same, with the reason that a node gave.
+    /// An `Unavailable` error with the code that a node reported.
     pub(super) fn not_now(said: Option<Code>, message: impl Into<String>) -> Self {
         Self { said, ..Self::unavailable(message) }
     }
@@ -71,7 +70,7 @@ impl ClientError {
         &self.kind
     }
 
-    /// The node's error, where one refused.
+    /// The node's error, if a node refused the request.
     pub fn problem(&self) -> Option<&Problem> {
         match &self.kind {
             ErrorKind::Refused(problem) => Some(problem),
@@ -79,8 +78,8 @@ impl ClientError {
         }
     }
 
-    /// Whether a node refused for a reason of the moment, which is not remembered under the operation, or this attempt ended
-    /// on this side: it says nothing about other attempts of the same change.
+    /// Whether the error is local, or a transient refusal that leaves no idempotency record. Such an error says nothing
+    /// about other attempts of the same change.
     pub(super) fn is_of_one_attempt(&self) -> bool {
         let momentary = [Code::TooManyRequests, Code::ChecksumMismatch];
         matches!(self.kind, ErrorKind::Local(_))
@@ -88,8 +87,8 @@ impl ClientError {
             || self.code().is_some_and(|code| momentary.contains(&code))
     }
 
-    /// The stable code of a refusal, or of why it could not be done now. Nothing for other errors, and for codes that this
-    /// build does not know.
+    /// The stable code of a refusal or of temporary unavailability. `None` for other errors and for codes unknown to
+    /// this build.
     pub fn code(&self) -> Option<Code> {
         self.problem().map_or(self.said, |problem| Code::parse(&problem.code))
     }

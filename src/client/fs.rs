@@ -22,10 +22,10 @@ use ringmaster_protocol::fs::{
     Unlink, VERSION_HEADER, WithPosix,
 };
 
-/// Some bytes of one version of a file.
+/// A byte range of one version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Block {
-    /// Fewer than requested only at the end of the file.
+    /// Shorter than requested only at the end of the file.
     pub bytes: Bytes,
     /// 0 for a draft.
     pub version: u64,
@@ -50,7 +50,7 @@ impl Directory {
         Ok(self.call_json::<WithPosix<Stat>>(&Request::get("/stat").file(file)).await?.posix)
     }
 
-    /// The entry that has a name in a directory.
+    /// Looks up an entry by its parent directory and name.
     ///
     /// # Errors
     /// Refused with `not_found` or `invalid_path`.

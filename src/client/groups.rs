@@ -1,4 +1,4 @@
-//! The calls by which groups of users are kept.
+//! Calls that manage user groups.
 
 use super::calls::Page;
 use super::directory::Directory;
@@ -18,48 +18,47 @@ impl Directory {
     /// One page of all groups.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller is no admin, as the next two.
+    /// `forbidden` unless the caller is an admin, as for adding and removing groups.
     pub async fn all_groups(&self, page: &Page) -> Result<Groups, ClientError> {
         self.call_json(&Request::get("/admin/groups").page(page)).await
     }
 
-    /// Makes a group without members.
+    /// Creates an empty group.
     ///
     /// # Errors
-    /// Refused with `already_exists` where a user or a group has the name.
+    /// `already_exists` if a user or a group has the name.
     pub async fn add_group(&self, name: &str) -> Result<(), ClientError> {
         self.nothing("/admin/groups", &GroupName { name: name.to_owned() }).await
     }
 
-    /// Removes a group, whose members lose what they reached by it alone.
+    /// Removes a group. Its members lose any access that only this group granted.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such group.
+    /// `not_found` if the group does not exist.
     pub async fn remove_group(&self, name: &str) -> Result<(), ClientError> {
         self.nothing("/admin/groups/remove", &GroupName { name: name.to_owned() }).await
     }
 
-    /// Who is in a group.
+    /// Lists the members of a group.
     ///
     /// # Errors
-    /// Refused with `not_found` where the caller is neither in it nor an admin.
+    /// `not_found` unless the caller is a member or an admin.
     pub async fn group_members(&self, group: &str) -> Result<GroupMembers, ClientError> {
         self.call_json(&Request::get("/groups/members").query("group", group)).await
     }
 
-    /// Takes a user into a group, or says anew whether a member manages it.
+    /// Adds a user to a group, or changes whether a member manages it.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller does not manage the group, `not_found` where there is no such user.
+    /// `forbidden` unless the caller manages the group, `not_found` if the user does not exist.
     pub async fn set_group_member(&self, set: &SetGroupMember) -> Result<(), ClientError> {
         self.nothing("/groups/members", set).await
     }
 
-    /// Takes a user out of a group.
+    /// Removes a user from a group.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller neither manages the group nor is that user, `not_found` where the user is
-    /// not in it.
+    /// `forbidden` unless the caller manages the group or is that user, `not_found` if the user is not a member.
     pub async fn remove_group_member(&self, remove: &RemoveGroupMember) -> Result<(), ClientError> {
         self.nothing("/groups/members/remove", remove).await
     }

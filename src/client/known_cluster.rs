@@ -6,7 +6,7 @@ use url::Url;
 use ringmaster_types::PublicKey;
 
 /// A cluster as a client last saw it. It contains no secret. The command line stores it with a login, so its JSON is a
-/// stored form.
+/// persistent format.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownCluster {
     pub(super) id: String,
@@ -17,7 +17,7 @@ pub struct KnownCluster {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct KnownMember {
     pub(super) url: Url,
-    /// It has proven its membership at least once. Each client still asks for a new proof.
+    /// The node has proven its membership at least once. Each client still requests a new proof.
     pub(super) verified: bool,
 }
 

@@ -1,15 +1,14 @@
-//! Whether a node that owes an answer is still there, and still in a position to give one.
+//! Detects that a node with a request in flight has become unresponsive or unready.
 //!
-//! A process that is frozen, and a machine that is cut off, accept a request and never answer. Its own deadline has to
-//! be long, because an honest answer may take long: a commit waits for an election, a large body for its disks. So the
-//! node is asked something that takes no time at all, and when it does not answer that either, twice, the request goes
-//! to another node under the same key. A node that answers and says, twice, that it is not ready is left as well where
-//! another one says that it is: it may be on the wrong side of a cut between the nodes. If the verdict was wrong, the
-//! request was sent twice and took effect once.
+//! A frozen process or a partitioned machine accepts a request and never responds. The request timeout must be long,
+//! because a commit may wait for an election and a large body for disks. So the client sends cheap probes, and after
+//! two misses retries on another node with the same idempotency key. It also fails over if the node twice reports not
+//! ready while another is ready, because the node may be partitioned from its peers. A needless failover sends the
+//! request twice, but it takes effect once.
 //!
-//! How long an answer takes is the network's affair as well: to the other side of the earth, or behind an upload that fills the
-//! line, it is a second. So others are asked at the same time, and no node is silent before one of them has answered. And none
-//! is that takes the bytes of a body.
+//! Network latency can reach a second over long distances or on a saturated link. Other nodes are therefore probed at
+//! the same time, and a probe counts as missed only after one of them has responded. A node that is still accepting
+//! body data counts as alive.
 
 use std::time::Duration;
 
@@ -21,29 +20,29 @@ use super::attempt::Wire;
 use super::probes::Word;
 use super::retry::Failure;
 
-/// How long a request may take before anybody wonders. Most are answered by then.
+/// How long a request runs before probing starts. Most requests finish sooner.
 const FIRST_DOUBT: Duration = Duration::from_millis(300);
-/// How long the node has for a word, at the least: a frozen leader is left after 800 ms, when the others have elected another
-/// one. For a large body that is under way longer, since to send it again is dear.
+/// Minimum probe timeout. The client leaves a frozen leader after 800 ms, when a new one has been elected. The timeout
+/// is longer during a large transfer, which is expensive to repeat.
 const FOR_A_WORD: Duration = Duration::from_millis(250);
 const FOR_A_WORD_WITH_A_LARGE_BODY: Duration = Duration::from_millis(600);
-/// So many times as long as another node took it has in any case: it may need a new connection, which is three ways there and
-/// back, where the other one had one.
+/// The probe timeout is at least this multiple of another node's latency. The probe may need a new connection (three
+/// round trips) while the other node had one open.
 const BESIDE_ANOTHER: u32 = 5;
-/// One that says that it is not ready is soon asked again: an election does not last longer.
+/// A node that reports not ready is probed again after this interval, which is enough for an election.
 const AFTER_NOT_READY: Duration = Duration::from_millis(125);
 const MISSES: u32 = 2;
 
-/// Why a request does better at another node.
+/// The reason for retrying a request on another node.
 enum Elsewhere {
     Silent,
     NotReady,
 }
 
 impl Wire {
-    /// The result of an exchange, or `Unknown` once the request does better elsewhere. With one node only there is nobody
-    /// else to go to, and the exchange has the time that it has. `large_body` says that one is under way: it is
-    /// not sent again for a node's mere not being ready. `sent` tells how many bytes of a body the node has taken.
+    /// Runs `exchange`, and aborts it with an unknown outcome if the request should fail over. With only one node,
+    /// nothing is probed. If `large_body` is set, unreadiness alone causes no failover. `sent` returns the body bytes
+    /// that the node has accepted.
     pub(super) async fn while_it_lives<T>(
         &self,
         url: &Url,
@@ -67,13 +66,12 @@ impl Wire {
         }
     }
 
-    /// Ends when a node says nothing any more, or when it cannot serve and another one can. Never for one that is as
-    /// ready as the others.
+    /// Completes when the node stops responding, or is not ready while another node is. Otherwise never completes.
     async fn better_elsewhere(&self, url: &Url, large_body: bool, sent: impl Fn() -> u64) -> Elsewhere {
         let (path, patience) =
             if large_body { ("/healthz", FOR_A_WORD_WITH_A_LARGE_BODY) } else { ("/readyz", FOR_A_WORD) };
         sleep(FIRST_DOUBT / 2).await;
-        // What went at once is no sign of life, because the kernel of a frozen node takes it too.
+        // The first bytes sent prove nothing, because the kernel of a frozen node buffers them too.
         let (mut silent, mut unready, mut taken) = (0, 0, sent());
         sleep(FIRST_DOUBT / 2).await;
         loop {
@@ -92,8 +90,7 @@ impl Wire {
             (silent, unready) = match word {
                 Word::Ready => (0, 0),
                 Word::NotReady => (0, unready + 1),
-                // Also where it is refused at once: the exchange itself ends by that as well, where it was with the same
-                // process.
+                // Includes a refused connection, in which case an exchange with the same process fails by itself.
                 Word::Nothing => (silent + 1, unready),
             };
             if silent >= MISSES && sent() == taken {
@@ -110,8 +107,8 @@ impl Wire {
         self.probes.ask(&self.http, url, path).await.0
     }
 
-    /// Ends when another node has answered and this one has had its time beside that. Never where none does: then it is the
-    /// line, and the exchange has the time that it has.
+    /// Completes once another node has responded and the probe timeout derived from its latency has passed. If none
+    /// responds, the network is at fault and this never completes.
     async fn another_answers(&self, url: &Url, at_least: Duration) {
         let begun = Instant::now();
         let asked = self.nodes.others(url).into_iter().map(|other| {
@@ -128,7 +125,7 @@ impl Wire {
         sleep_until(begun + at_least.max(took * BESIDE_ANOTHER)).await;
     }
 
-    /// Looks for another node that says it is ready. The next calls go there.
+    /// Looks for another node that reports ready, and directs later calls to it.
     async fn finds_a_ready_one(&self, url: &Url) -> bool {
         let asked = self.nodes.others(url).into_iter().map(|other| {
             Box::pin(async move {

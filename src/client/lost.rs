@@ -23,7 +23,7 @@ impl Directory {
     /// Stores the bytes of a lost extent again.
     ///
     /// # Errors
-    /// Refused with `checksum_mismatch` if they are not the extent's.
+    /// Refused with `checksum_mismatch` if the data does not match the extent.
     pub async fn refill(&self, extent: &ExtentName, source: Source) -> Result<(), ClientError> {
         let request = Request::upload("/admin/lost/refill", self.next_key(), Upload { source, progress: None })?;
         self.call(&request.query("content_id", &extent.content_id).query("offset", extent.offset)).await.map(drop)

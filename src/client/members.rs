@@ -23,7 +23,7 @@ use ringmaster_protocol::api::Cluster;
 use ringmaster_protocol::node_proof::{CHALLENGE, CLUSTER_KEY, NODE_PROOF, PUBLIC_URL, Statement, parse_key};
 use ringmaster_protocol::problem::Code;
 
-/// Between two requests to a follower that has not applied a new session yet.
+/// Delay between two requests to a follower that has not applied a new session yet.
 const APPLY_PAUSE: Duration = Duration::from_millis(50);
 
 impl Directory {
@@ -43,7 +43,7 @@ impl Directory {
         if self.verify_all(urls, limit).await { self.wire.nodes.cluster() } else { None }
     }
 
-    /// The cluster's current members, asked for once within `limit` unless this client has asked already. New members are
+    /// The cluster's current members, fetched once within `limit` unless this client already has them. New members are
     /// verified within the same limit.
     ///
     /// `None` if no node has responded to this client yet, the node does not respond now, or its release has no cluster key.

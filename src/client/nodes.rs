@@ -1,4 +1,4 @@
-//! Which directory nodes there are, which one leads, and which ones failed lately.
+//! Tracks the directory nodes, the leader and recent failures, and selects the node for each attempt.
 
 use std::time::Duration;
 
@@ -11,23 +11,23 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::Cluster;
 use ringmaster_types::PublicKey;
 
-/// How long a node that failed is passed over while there are others. Eyeballed: an election and a half.
+/// How long a failed node is skipped while others are available. An estimate: one and a half elections.
 const FAILURE_MEMORY: Duration = Duration::from_secs(1);
-/// It is doubled this often for a node that goes on being silent: to find that out takes most of a second each time, and
-/// the leader may be out of this client's reach alone.
+/// Maximum doublings of the cooldown for a node that stays unresponsive. Each detection takes most of a second, and the
+/// leader may be unreachable for this client only.
 const MAX_DOUBLINGS: u32 = 4;
-/// No more nodes than this are remembered, whatever a cluster says.
+/// Maximum number of tracked nodes, however many a cluster advertises.
 const MAX_NODES: usize = 32;
-/// How many others are asked whether they are ready.
+/// Maximum number of other nodes to probe.
 const MAX_OTHERS: usize = 4;
 
 /// The nodes of one cluster, shared by all calls to it. The lock is held for a few instructions, never over an await.
 #[derive(Debug)]
 pub(super) struct Nodes {
     clock: SharedClock,
-    /// Whether nodes that the cluster names are used besides those that the caller named.
+    /// Whether nodes that the cluster advertises are used in addition to the caller's URLs.
     learns: bool,
-    /// The caller named none but by `https://`: what is secret goes to none in clear, whoever says so.
+    /// The caller supplied only `https://` URLs, so secrets are never sent over plain HTTP, whatever a node advertises.
     is_private: bool,
     state: Mutex<State>,
 }
@@ -38,7 +38,7 @@ struct State {
     nodes: Vec<Node>,
     /// How many URLs the caller supplied.
     supplied: usize,
-    /// Where calls go that any node can answer.
+    /// Index of the node for calls that need no leader.
     current: usize,
     leader: Option<usize>,
     cluster: Option<KnownCluster>,
@@ -54,7 +54,7 @@ struct State {
 /// Whether a node may receive the token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trust {
-    /// The caller vouches for its URL.
+    /// The caller supplied the URL and trusts it.
     Given,
     Proven,
     Unproven,
@@ -66,9 +66,9 @@ struct Node {
     trust: Trust,
     node_id: Option<u64>,
     failed_at: Option<Duration>,
-    /// How often it was silent since it last answered.
+    /// Consecutive attempts without a response.
     silences: u32,
-    /// It showed a certificate that is not believed.
+    /// The node presented an untrusted certificate.
     is_distrusted: bool,
 }
 
@@ -77,15 +77,15 @@ struct Node {
 pub(super) struct Chosen {
     index: usize,
     pub(super) url: Url,
-    /// It is believed to lead.
+    /// The node is the last known leader.
     pub(super) leads: bool,
-    /// It must prove its membership before it receives a request.
+    /// The node must prove its membership before it receives a request.
     pub(super) needs_proof: bool,
 }
 
 impl Nodes {
     /// # Errors
-    /// When there is no url, or one is no plain `http://host:port` or `https://host:port`.
+    /// Unless there are 1 to 32 URLs of the form `http://host:port` or `https://host:port`.
     pub(super) fn new(urls: Vec<Url>, learns: bool, clock: SharedClock) -> Result<Self, ClientError> {
         let mut nodes: Vec<Node> = Vec::new();
         for url in urls {
@@ -101,32 +101,32 @@ impl Nodes {
         if nodes.is_empty() || nodes.len() > MAX_NODES {
             return Err(ClientError::usage("specify 1 to 32 directory node URLs"));
         }
-        // Clients start at different nodes, so that the reads of many spread.
+        // Clients start at a random node to spread the read load.
         let current = usize::from(clock.random::<1>()[0]) % nodes.len();
         let is_private = nodes.iter().all(|node| node.url.scheme() == "https");
         let state = State { supplied: nodes.len(), nodes, current, ..State::default() };
         Ok(Self { clock, learns, is_private, state: Mutex::new(state) })
     }
 
-    /// Whether there is another node to go to.
+    /// Whether more than one node is known.
     pub(super) fn are_several(&self) -> bool {
         self.lock().nodes.len() > 1
     }
 
-    /// Whether there is another node to go to that did not fail lately.
+    /// Whether another node has no recent failure.
     pub(super) fn another_is_fresh(&self, than: &Chosen) -> bool {
         let now = self.clock.monotonic();
         let state = self.lock();
         state.nodes.iter().enumerate().any(|(index, node)| index != than.index && !node.failed_lately(now))
     }
 
-    /// Whether any node did not fail lately.
+    /// Whether any node has no recent failure.
     pub(super) fn any_is_fresh(&self) -> bool {
         let now = self.clock.monotonic();
         self.lock().nodes.iter().any(|node| !node.failed_lately(now))
     }
 
-    /// A few of the others, those that come next first.
+    /// Up to `MAX_OTHERS` other nodes, in selection order.
     pub(super) fn others(&self, than: &Url) -> Vec<Url> {
         let state = self.lock();
         let count = state.nodes.len();
@@ -135,7 +135,7 @@ impl Nodes {
         others.take(MAX_OTHERS).cloned().collect()
     }
 
-    /// Calls that any node can answer go to this one from now on.
+    /// Directs calls that need no leader to this node.
     pub(super) fn turn_to(&self, url: &Url) {
         let mut state = self.lock();
         if let Some(index) = state.nodes.iter().position(|node| node.url == *url) {
@@ -144,7 +144,7 @@ impl Nodes {
         }
     }
 
-    /// The node knows no leader: the next call goes to another one.
+    /// Directs the next call to another node, because this node knows no leader.
     pub(super) fn pass_on(&self, node: &Chosen) {
         let mut state = self.lock();
         if state.current == node.index {
@@ -152,7 +152,7 @@ impl Nodes {
         }
     }
 
-    /// The node for the next attempt: the leader where it matters and is known, else one that did not fail lately.
+    /// Selects the leader if it is preferred and known, otherwise a node without a recent failure.
     pub(super) fn choose(&self, prefer_leader: bool) -> Chosen {
         let now = self.clock.monotonic();
         let state = self.lock();
@@ -163,7 +163,7 @@ impl Nodes {
             _ => {
                 let count = state.nodes.len();
                 let mut from_current = (0..count).map(|step| (state.current + step) % count);
-                // Where all failed, it is the turn of the one whose failure is the longest ago.
+                // If all nodes failed recently, select the one with the oldest failure.
                 let longest_ago = || (0..count).min_by_key(|index| state.nodes[*index].failed_at).unwrap_or(0);
                 from_current.find(|index| usable(*index)).unwrap_or_else(longest_ago)
             }
@@ -177,7 +177,8 @@ impl Nodes {
         state.leader.and_then(|index| state.nodes.get(index)).is_some_and(|node| !node.failed_lately(now))
     }
 
-    /// The node did not do it: the next call goes to another one. `silent` says that it gave no answer at all.
+    /// Records a failed attempt, so that the next call goes to another node. `silent` means that the node did not
+    /// respond at all.
     pub(super) fn failed(&self, node: &Chosen, silent: bool) {
         let now = self.clock.monotonic();
         let mut state = self.lock();
@@ -197,7 +198,6 @@ impl Nodes {
         }
     }
 
-    /// The node did it.
     pub(super) fn worked(&self, node: &Chosen) {
         let mut state = self.lock();
         state.has_responded = true;
@@ -206,7 +206,7 @@ impl Nodes {
         }
     }
 
-    /// Forgets who leads, because a node sent the call elsewhere.
+    /// Clears the cached leader after a redirect.
     pub(super) fn forget_leader(&self) {
         self.lock().leader = None;
     }
@@ -314,12 +314,12 @@ impl Nodes {
         working.unwrap_or(&state.nodes[0]).url.clone()
     }
 
-    /// Whether anything is sent to a url that a node has named.
+    /// Whether the scheme of a URL that a node supplied is acceptable.
     pub(super) fn may_call(&self, url: &Url) -> bool {
         url.scheme() == "https" || (url.scheme() == "http" && !self.is_private)
     }
 
-    /// This node showed a certificate that is not believed. Whether none is left that did not.
+    /// Records that a node presented an untrusted certificate. Returns whether all nodes have done so.
     pub(super) fn distrust(&self, url: &Url) -> bool {
         let mut state = self.lock();
         for node in state.nodes.iter_mut().filter(|node| node.url.origin() == url.origin()) {
@@ -355,7 +355,7 @@ impl Node {
     }
 }
 
-/// A node's url with nothing after the port.
+/// Normalizes a node URL. `None` if anything but `/` follows the port.
 fn base(url: &Url) -> Option<Url> {
     let plain = matches!(url.path(), "" | "/") && url.query().is_none() && url.fragment().is_none();
     plain.then(|| base_of_any_path(url)).flatten()

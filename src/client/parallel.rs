@@ -25,8 +25,8 @@ use ringmaster_protocol::uploads::HASH_STATE;
 pub(super) const STREAMS: usize = 4;
 /// The block size of SHA-256, whose state is defined only between blocks.
 const BLOCK_BYTES: u64 = 64;
-/// Further streams start only if the first sends this much, or half an extent, within `PROBE_TIME`. A slower link gains nothing
-/// from them, and an interruption would lose what they have sent.
+/// Further streams start only if the first sends this many bytes, or half an extent, within `PROBE_TIME`. A slower link
+/// gains nothing from them, and an interruption would lose their data.
 const PROBE_BYTES: u64 = 8 << 20;
 const PROBE_TIME: Duration = Duration::from_secs(2);
 
@@ -59,7 +59,8 @@ impl Extents<'_> {
         (end < self.source.length()).then_some(start.max(self.offset)..end)
     }
 
-    /// Adds what one request sends to `total`, and notifies `probed` when the total shows that the link is fast.
+    /// Returns a callback that adds one request's progress to `total`, and notifies `probed` when the total shows that
+    /// the link is fast.
     fn counter(&self, total: &Arc<AtomicU64>, probed: &Arc<Notify>) -> Progress {
         let (total, probed, progress) = (total.clone(), probed.clone(), self.progress.cloned());
         let (offset, probe, counted) = (self.offset, PROBE_BYTES.min(self.extent_bytes / 2), AtomicU64::new(0));
@@ -96,7 +97,7 @@ impl Directory {
             let before = ahead.lock().clone();
             let (source, progress) = (extents.source.section(range.clone()), Some(extents.counter(total, probed)));
             let mut request = Request::patch(extents.path.to_owned(), range.start, Upload { source, progress })?;
-            // The first extent is an ordinary request, of which the node keeps what arrives before an interruption.
+            // The first extent is an ordinary request, so the node keeps its partial data after an interruption.
             if index > 0 {
                 request.set(HeaderName::from_static(HASH_STATE), &before.state())?;
             }

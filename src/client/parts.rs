@@ -1,4 +1,4 @@
-//! Files that are sent in numbered parts, in any order, from any number of clients.
+//! Multipart uploads: numbered parts, sent in any order from any number of clients.
 
 use http::HeaderName;
 use http::header::IF_MATCH;
@@ -12,10 +12,10 @@ use ringmaster_protocol::api;
 use ringmaster_protocol::uploads::{BeginParts, CompleteParts, PartInfo, PartsInfo, PartsPage};
 
 impl Directory {
-    /// Begins an upload in parts. It is kept for a day after its last part.
+    /// Begins a multipart upload. It expires a day after its last part.
     ///
     /// # Errors
-    /// As for a write or an update, where the file could not become what is asked for.
+    /// As for a write or an update of the target file.
     pub async fn begin_parts(&self, begin: &BeginParts, if_match: Option<&str>) -> Result<PartsInfo, ClientError> {
         let mut request = Request::change("/uploads/parts", self.next_key(), begin)?;
         if let Some(etag) = if_match {
@@ -24,10 +24,10 @@ impl Directory {
         self.call_json(&request).await
     }
 
-    /// Sends a part, 1 to 10,000, in place of the one of that number. It may be sent again at will.
+    /// Uploads a part, numbered 1 to 10,000, replacing any part with that number. Safe to retry.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such upload any more, with `change_under_way` where it is being completed.
+    /// `not_found` if the upload no longer exists, `change_under_way` if it is being completed.
     pub async fn put_part(&self, upload_id: &str, part: u32, source: Source) -> Result<PartInfo, ClientError> {
         use base64::Engine as _;
         let upload = Upload { source: source.clone(), progress: None };
@@ -49,16 +49,17 @@ impl Directory {
     /// The parts of an upload: one page.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such upload any more.
+    /// `not_found` if the upload no longer exists.
     pub async fn parts(&self, upload_id: &str, cursor: Option<&str>) -> Result<PartsPage, ClientError> {
         let request = Request::get(format!("/uploads/parts/{upload_id}")).query("limit", 1000);
         self.call_json(&request.query_opt("cursor", cursor)).await
     }
 
-    /// Makes a file of the parts that are named. The same list may be sent again: it goes on, and hears the same for a day.
+    /// Assembles the listed parts into a file. A retry with the same list resumes the completion, and gets the same
+    /// result for a day.
     ///
     /// # Errors
-    /// Refused with `change_under_way` or `already_exists` where it is, or was, completed with another list.
+    /// `change_under_way` or `already_exists` if the upload is being, or was, completed with another list.
     pub async fn complete_parts(
         &self,
         upload_id: &str,
@@ -70,7 +71,7 @@ impl Directory {
         if let Some(etag) = if_match {
             request.set(IF_MATCH, etag)?;
         }
-        // The list itself is its name.
+        // The part list identifies the operation, so no idempotency key is needed.
         request.key = None;
         request.headers.remove(HeaderName::from_static(api::IDEMPOTENCY_KEY));
         self.call_json(&request).await

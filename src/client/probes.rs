@@ -1,7 +1,7 @@
-//! Questions to nodes how they are, one at a time for each.
+//! Health probes of directory nodes, shared between concurrent callers.
 //!
-//! Where many calls wait for a node that is late, each of them wonders. One question answers them all: a node that is late
-//! because it has much to do is not asked a thousand times why.
+//! When many calls wait for a slow node, one probe serves them all, so that an overloaded node is not flooded with
+//! probes.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -14,10 +14,9 @@ use url::Url;
 
 use ringmaster_trust::{HttpClient, HttpRequest};
 
-/// Nobody joins a question that was put so long ago: its connection may be what does not answer.
+/// An older probe is not shared, because its connection may be dead.
 const JOINED_WITHIN: Duration = Duration::from_millis(200);
 
-/// What a node says when it is asked how it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Word {
     Ready,
@@ -27,16 +26,16 @@ pub(super) enum Word {
 
 struct Probe {
     begun: Instant,
-    /// Ends when nobody waits for it any more.
+    /// Weak, so that the probe is cancelled when its last caller leaves.
     answer: WeakShared<BoxFuture<'static, (Word, Duration)>>,
 }
 
-/// The questions that are under way.
+/// The probes in flight, by URL.
 #[derive(Default)]
 pub(super) struct Probes(Mutex<HashMap<Url, Probe>>);
 
 impl Probes {
-    /// Asks `path` of the node that `url` is at, or waits for what it says to somebody else; and how long that took it.
+    /// Probes `path` on the node at `url`, or joins a probe in flight. Returns the result and the latency.
     pub(super) async fn ask(&self, http: &HttpClient, url: &Url, path: &str) -> (Word, Duration) {
         let mut at = url.clone();
         at.set_path(path);

@@ -10,16 +10,16 @@ impl Directory {
     /// The properties of a file or a directory.
     ///
     /// # Errors
-    /// Refused with `not_found` where nothing is there.
+    /// `not_found` if the entry does not exist.
     pub async fn properties(&self, file: &FileName) -> Result<Properties, ClientError> {
         self.call_json(&Request::get("/properties").file(file)).await
     }
 
-    /// Sets and removes properties, all of them or none. `if_match` is an etag of what is there now.
+    /// Sets and removes properties atomically. `if_match` is the expected current etag.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller may only read, `locked` where others have locked the file,
-    /// `invalid_request` where there would be too many or too much.
+    /// `forbidden` without write access, `locked` if another user has locked the file, `invalid_request` if the
+    /// properties would exceed their count or size limit.
     pub async fn set_properties(&self, change: &SetProperties, if_match: Option<&str>) -> Result<(), ClientError> {
         let mut request = Request::change("/properties", self.next_key(), change)?;
         if let Some(etag) = if_match {

@@ -1,4 +1,4 @@
-//! One request as data, so that every attempt can be made afresh.
+//! A request as plain data, so that each attempt can rebuild it.
 
 use std::borrow::Cow;
 
@@ -108,12 +108,11 @@ impl Request {
         Ok(request)
     }
 
-    /// A body that may be sent again under the same name.
+    /// An idempotent `PUT`, which needs no key.
     pub(super) fn put(path: String, upload: Upload) -> Self {
         Self { method: Method::PUT, body: RequestBody::Source(upload), ..Self::get(path) }
     }
 
-    /// What has no body and no answer.
     pub(super) fn without_body(method: Method, path: impl Into<Cow<'static, str>>) -> Self {
         Self { method, ..Self::get(path) }
     }
@@ -153,7 +152,7 @@ impl Request {
     }
 
     /// # Errors
-    /// When the value holds what no header can carry.
+    /// If the value is not valid in a header.
     pub(super) fn set(&mut self, name: HeaderName, value: &str) -> Result<(), ClientError> {
         let value = HeaderValue::from_str(value).map_err(|_| {
             ClientError::usage(format!("the value of {name} has characters that are not allowed in a header"))

@@ -1,5 +1,4 @@
-//! The id of the request that is being answered, so that the calls which it leads to carry it on and one id runs through
-//! the logs of all machines.
+//! The id of the request being handled. Outgoing calls forward it, so that one id appears in the logs of all machines.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,22 +10,22 @@ tokio::task_local! {
     static CURRENT: Arc<str>;
 }
 
-/// Answers a request under its id. Tasks of their own that it spawns know of it only what they were given.
+/// Runs `handler` with `id` as the current request id. Spawned tasks do not inherit the id.
 pub async fn in_request<F: Future>(id: &str, answer: F) -> F::Output {
     CURRENT.scope(Arc::from(id), answer).await
 }
 
-/// The id of the request that the present task answers.
+/// The id of the request that the current task is handling.
 pub fn current() -> Option<Arc<str>> {
     CURRENT.try_with(Arc::clone).ok()
 }
 
-/// A stream that goes on making calls under the present id when the answer's head is out.
+/// Wraps a stream so that it keeps the current request id after the response headers are sent.
 pub fn carried<S: Stream + Unpin>(stream: S) -> Carried<S> {
     Carried { id: current(), stream }
 }
 
-/// See [`carried`].
+/// A stream that is polled with a captured request id.
 #[derive(Debug)]
 pub struct Carried<S> {
     id: Option<Arc<str>>,

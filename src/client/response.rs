@@ -1,4 +1,4 @@
-//! What a node's answer means for the caller.
+//! Reads and classifies the responses of directory nodes.
 
 use std::time::Duration;
 
@@ -13,12 +13,12 @@ use super::retry::Failure;
 use ringmaster_protocol::api;
 use ringmaster_protocol::problem::{Code, Problem};
 
-/// The largest answer that is read into memory: a page of a listing with long names.
+/// Limit for a buffered response; fits a page of a listing with long names.
 const MAX_ANSWER_BYTES: usize = 32 * 1024 * 1024;
-/// The largest error that is read.
+/// Limit for the body of an error response.
 const MAX_PROBLEM_BYTES: usize = 64 * 1024;
 
-/// A whole 2xx answer.
+/// A complete 2xx response.
 #[derive(Debug)]
 pub(super) struct Answer {
     pub(super) headers: HeaderMap,
@@ -26,7 +26,7 @@ pub(super) struct Answer {
 }
 
 impl Answer {
-    /// Reads the body. The request may have taken effect, so a body that breaks off is an unknown outcome.
+    /// Reads the body. The request may have taken effect, so an interrupted body is an unknown outcome.
     pub(super) async fn read(node: &Url, mut response: Response, limit: Duration) -> Result<Self, Failure> {
         let headers = response.headers().clone();
         match tokio::time::timeout(limit, body_of(&mut response, MAX_ANSWER_BYTES)).await {
@@ -37,7 +37,7 @@ impl Answer {
     }
 
     /// # Errors
-    /// When it is no JSON of the shape that the call has.
+    /// If the body is not JSON of the expected shape.
     pub(super) fn json<T: DeserializeOwned>(&self) -> Result<T, ClientError> {
         serde_json::from_slice(&self.body).map_err(|error| {
             ClientError::untrusted(format!(
@@ -48,7 +48,7 @@ impl Answer {
     }
 }
 
-/// What an answer that is no 2xx means.
+/// Classifies a non-2xx response.
 pub(super) async fn said_no(node: &Url, mut response: Response, limit: Duration) -> Failure {
     let status = response.status();
     let headers = response.headers().clone();
@@ -61,22 +61,22 @@ fn meaning(node: &Url, status: StatusCode, headers: &HeaderMap, body: &[u8]) -> 
     let said = problem.as_ref().map_or_else(|| format!("returned {status}"), |problem| problem.detail.clone());
     let cause = format!("{}: {said}", node.origin().ascii_serialization());
     match status {
-        // Too many of something at this node, at the moment: another one may take it, and this one later.
+        // The node is temporarily unavailable or at a limit. Another node, or a later attempt, may succeed.
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS => {
             let code = problem.as_ref().and_then(|problem| Code::parse(&problem.code));
             Failure::NotNow { cause, code, retry_after: retry_after(headers) }
         }
         // The body did not reach the node completely, which says nothing about the request or its earlier attempts.
         StatusCode::BAD_REQUEST if retry_after(headers).is_some() => Failure::BrokeOff { cause },
-        // 502 comes from a proxy, which knows no more than we do.
+        // 502 comes from a proxy, which does not know the outcome either.
         StatusCode::GATEWAY_TIMEOUT | StatusCode::BAD_GATEWAY => Failure::Unknown { cause, silent: false },
         _ => Failure::Final(ClientError::refused(problem.unwrap_or_else(|| unexplained(node, status, headers)))),
     }
 }
 
-/// For an answer without a problem body: to `HEAD`, or of something that is no Ringmaster.
+/// Builds a problem for a response that lacks one: a response to `HEAD`, or from a server other than Ringmaster.
 fn unexplained(node: &Url, status: StatusCode, headers: &HeaderMap) -> Problem {
-    // Only a status that one code alone has stands for it.
+    // Infer a code only if no other code has this status.
     let mut codes = Code::ALL.iter().filter(|code| code.status() == status.as_u16());
     let code = codes.next().filter(|_| codes.next().is_none());
     Problem {
@@ -94,7 +94,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     Some(Duration::from_secs(seconds))
 }
 
-/// The body where it is whole and at most `most` bytes.
+/// Returns the body, or `None` if it is interrupted or exceeds `max_bytes`.
 async fn body_of(response: &mut Response, most: usize) -> Option<Bytes> {
     let mut body = BytesMut::new();
     while let Some(chunk) = response.chunk().await.ok()? {

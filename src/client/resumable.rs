@@ -1,12 +1,11 @@
-//! Large files on their way in: an upload that goes on where it broke off, at another node if need be, in this run of the
-//! program or in the next one.
+//! Resumable uploads of large files. An interrupted upload continues on any node, even in a later run of the program.
 //!
-//! The loop: ask how far the upload has come, send what is behind that byte, and after whatever goes wrong ask again. What is
-//! sent is bounded by the network alone; time is given back with each byte that has come further. If the node offers it, most
-//! extents are sent in parallel first; each failure halves the number of streams.
+//! The client queries the upload's offset, sends the rest, and repeats this after any failure. The transfer has no
+//! overall time limit: any progress resets the retry deadline. If the node supports it, most extents are sent in
+//! parallel first; each failure halves the number of streams.
 //!
-//! Whoever begins looks first whether an upload to the same place, of the same length, was begun before and broke off. Its first
-//! bytes are compared by their digest, so that another file of the same length is never gone on with.
+//! Before starting, the client looks for an interrupted upload with the same target and length. It compares the digest
+//! of the stored prefix, so that it never resumes a different file.
 
 use std::sync::Arc;
 
@@ -29,12 +28,13 @@ use ringmaster_protocol::uploads::{
     EXTENT_BYTES, FILE_ID, Finish, LENGTH, METADATA, OFFSET, RESUMABLE, Target, UploadInfo, Uploads, VERSION,
 };
 
-/// What is larger goes this way: as large as an extent usually is, so that what breaks off has something to go on with.
+/// Larger files are uploaded resumably. This is the default extent size, so an interrupted upload can have an extent to
+/// resume from.
 const ABOVE: u64 = 64 << 20;
-/// Pages of uploads that were begun before which are looked through.
+/// Maximum pages of unfinished uploads to search for one to resume.
 const PAGES: usize = 10;
 
-/// A file on its way.
+/// The target, source and options of an upload.
 pub(super) struct Sending<'a> {
     pub(super) target: Target,
     pub(super) source: &'a Source,
@@ -45,7 +45,7 @@ pub(super) struct Sending<'a> {
 }
 
 impl Sending<'_> {
-    /// Whether it is worth more than one request.
+    /// Whether the source is large enough for a resumable upload, and seekable.
     pub(super) fn is_large(&self) -> bool {
         self.source.length() > ABOVE && self.source.begins_anywhere()
     }
@@ -61,11 +61,10 @@ impl Sending<'_> {
     }
 }
 
-/// How far an upload has come.
 enum Come {
-    /// To this byte. `extent_bytes` is 0 if the node takes no extents in parallel.
+    /// The node has `offset` bytes. `extent_bytes` is 0 if it accepts no parallel extents.
     To { offset: u64, extent_bytes: u64 },
-    /// It is this file.
+    /// The upload has become the file with this id.
     File(u64),
 }
 
@@ -75,7 +74,7 @@ impl Directory {
     /// Stores a file in as many requests as it takes.
     ///
     /// # Errors
-    /// As for a write or an update. What has come is kept for a day: the same call goes on behind it.
+    /// As for a write or an update. Uploaded data is kept for a day, and repeating the call resumes the upload.
     pub(super) async fn send(&self, sending: &Sending<'_>) -> Result<api::Stat, ClientError> {
         let digest = Digest::default();
         let id = match self.begun_before(sending, &digest).await? {
@@ -119,7 +118,7 @@ impl Directory {
                             continue;
                         }
                         Err(failure) => {
-                            // It may have moved bytes for hours. What came of that is asked next.
+                            // The attempt may have transferred data for hours. The next iteration queries its progress.
                             attempts.extend(began.elapsed());
                             failure
                         }
@@ -142,7 +141,7 @@ impl Directory {
         }
     }
 
-    /// An upload of this very file to this very place, that broke off.
+    /// Returns the id of an interrupted upload of the same data to the same target.
     async fn begun_before(&self, sending: &Sending<'_>, digest: &Digest) -> Result<Option<String>, ClientError> {
         let mut cursor = None;
         for _ in 0..PAGES {
@@ -208,7 +207,7 @@ impl Directory {
         }
     }
 
-    /// Sends what is behind a byte. The file, where it was whole with that.
+    /// Sends the data from `offset` on. Returns the file id if the upload is then complete.
     async fn append(
         &self,
         path: &str,
@@ -218,7 +217,7 @@ impl Directory {
         attempts: &Attempts<'_>,
     ) -> Result<Option<u64>, Failure> {
         let source = sending.source;
-        // Bytes that an earlier run or parallel requests have sent.
+        // Hash the bytes that an earlier run or parallel requests have sent.
         digest_on(source, digest, offset).await.map_err(Failure::Final)?;
         let progress =
             sending.progress.cloned().map(|progress| -> Progress { Arc::new(move |sent| progress(offset + sent)) });
@@ -228,9 +227,9 @@ impl Directory {
         let sent = self.whole_attempt(&node, &request, attempts.limit(), attempts.broken()).await;
         match self.wire.noted(&node, sent) {
             Ok(answer) => Ok(number(&answer.headers, FILE_ID)),
-            // Somebody else was faster, or an attempt of ours was.
+            // Another client or an earlier attempt has advanced the offset.
             Err(Failure::Final(error)) if error.code() == Some(Code::OffsetConflict) => Ok(None),
-            // It was whole before: the question how far it is tells.
+            // The upload may already be complete; its status shows that.
             Err(Failure::Final(error)) if error.code() == Some(Code::NotFound) => {
                 match self.how_far(path, attempts).await? {
                     Come::File(file_id) => Ok(Some(file_id)),
@@ -241,7 +240,7 @@ impl Directory {
         }
     }
 
-    /// What the caller has begun to upload: one page.
+    /// One page of the caller's unfinished uploads.
     ///
     /// # Errors
     /// As every call.
@@ -249,18 +248,18 @@ impl Directory {
         self.call_json(&Request::get("/uploads").query_opt("cursor", cursor)).await
     }
 
-    /// Makes a file of an upload that has all its bytes.
+    /// Commits a fully received upload as a file.
     ///
     /// # Errors
-    /// Refused with `offset_conflict` where it has not.
+    /// `offset_conflict` if data is missing.
     pub async fn finish_upload(&self, finish: &Finish) -> Result<api::Stat, ClientError> {
         self.call_json(&Request::change("/uploads/finish", self.next_key(), finish)?).await
     }
 
-    /// Gives an upload up.
+    /// Aborts an upload.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is none.
+    /// `not_found` if the upload does not exist.
     pub async fn give_up_upload(&self, upload_id: &str) -> Result<(), ClientError> {
         let mut request = Request::without_body(Method::DELETE, format!("/uploads/{upload_id}"));
         tus(&mut request)?;
@@ -276,7 +275,7 @@ fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     headers.get(name)?.to_str().ok()?.parse().ok()
 }
 
-/// The digest of the first bytes of a source; nothing where it has fewer.
+/// The digest of the first `bytes` of a source; `None` if the source is shorter.
 async fn digest_of(source: &Source, bytes: u64) -> Result<Option<RunningDigest>, ClientError> {
     let digest = Digest::default();
     digest_on(source, &digest, bytes).await?;

@@ -1,4 +1,4 @@
-//! The calls about how long directories keep what is below them.
+//! Calls for the retention settings of directories.
 
 use super::directory::Directory;
 use super::error::ClientError;
@@ -7,15 +7,15 @@ use ringmaster_protocol::api::FileName;
 use ringmaster_protocol::retention::{Retention, Retentions, SetRetention};
 
 impl Directory {
-    /// What counts for a file, or for what is in a directory.
+    /// The effective retention of a file, or of a directory's contents.
     ///
     /// # Errors
-    /// Refused with `not_found` where nothing is there.
+    /// `not_found` if the entry does not exist.
     pub async fn retention(&self, file: &FileName) -> Result<Retention, ClientError> {
         self.call_json(&Request::get("/retention").file(file)).await
     }
 
-    /// The directories of the caller's tree with values of their own.
+    /// The directories in the caller's tree that have their own retention settings.
     ///
     /// # Errors
     /// As every call.
@@ -23,11 +23,11 @@ impl Directory {
         self.call_json(&Request::get("/retention/all")).await
     }
 
-    /// Sets all three values of a directory.
+    /// Sets all three retention values of a directory.
     ///
     /// # Errors
-    /// Refused with `forbidden` where it is not the caller's, `invalid_request` where it is a file or a value is out of
-    /// bounds, `quota_exceeded` where too many directories have values of their own.
+    /// `forbidden` unless the caller owns the directory, `invalid_request` for a file or a value out of bounds,
+    /// `quota_exceeded` if too many directories have their own settings.
     pub async fn set_retention(&self, values: &SetRetention) -> Result<(), ClientError> {
         self.call(&Request::change("/retention", self.next_key(), values)?).await.map(drop)
     }

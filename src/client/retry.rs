@@ -1,4 +1,4 @@
-//! When a call is tried again, how long it waits before, and when it gives up.
+//! The retry policy: which failures are retried, the backoff and the deadline.
 
 use std::time::Duration;
 
@@ -12,24 +12,24 @@ use ringmaster_protocol::problem::Code;
 
 /// The longest `Retry-After` that is honoured: an election takes well under a second.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(2);
-/// How many attempts may extend the deadline of an upload by their own length. Each may be a whole long transfer,
-/// so this is what bounds an upload that always breaks off at its end.
+/// How many attempts may extend an upload's deadline by their own duration. This bounds an upload that always fails at
+/// the end of a long transfer.
 const MAX_EXTENSIONS: u32 = 8;
 /// See [`RetryBudget`].
 const REPEATS: usize = 256;
 const BEYOND_BUDGET: Duration = Duration::from_secs(1);
 
-/// Deadlines and waits of a [`super::Directory`].
+/// Timeouts and backoff of a [`super::DirectoryClient`].
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// From the first attempt to giving up. A transfer's own moving of bytes does not count, and the last attempt may run
-    /// beyond it if all earlier ones are known to have had no effect.
+    /// Time from the first attempt until the client gives up, excluding data transfer. The last attempt may run beyond
+    /// it if all earlier ones are known to have had no effect.
     pub retry_for: Duration,
-    /// Until a connection is there.
+    /// Timeout for establishing a connection.
     pub connect: Duration,
-    /// Until the answer of a call that moves no bytes. The server answers within 10 s.
+    /// Response timeout of a call that transfers no file data. The server responds within 10 s.
     pub answer: Duration,
-    /// A transfer that moved nothing for so long has broken.
+    /// A transfer fails after this long without progress.
     pub stall: Duration,
     /// The wait after the first failure; doubled after each, up to `max_backoff`.
     pub min_backoff: Duration,
@@ -49,32 +49,31 @@ impl Default for Limits {
     }
 }
 
-/// Why one attempt brought no answer.
+/// The reason why one attempt failed.
 #[derive(Debug)]
 pub(super) enum Failure {
-    /// No other attempt can do better.
+    /// A retry cannot succeed.
     Final(ClientError),
-    /// No connection to the node came about. Nothing was sent; the next one may do it.
+    /// The connection failed. Nothing was sent, and a retry may succeed.
     Unreachable { cause: String },
-    /// The exchange broke off on its way. Nothing was done; the next one may do it.
+    /// The exchange was interrupted. It had no effect, and a retry may succeed.
     BrokeOff { cause: String },
-    /// The node says that it cannot do it now. Nothing was done.
+    /// The node reported that it is temporarily unavailable. The request had no effect.
     NotNow { cause: String, code: Option<Code>, retry_after: Option<Duration> },
-    /// It may have been done; the next attempt under the same key tells. `silent` says that the node gave no answer of
-    /// its own.
+    /// The request may have taken effect; a retry with the same key finds out. `silent` means that the node did not
+    /// respond.
     Unknown { cause: String, silent: bool },
 }
 
 impl Failure {
-    /// Whether the node gave no answer of its own.
+    /// Whether the node failed to respond.
     pub(super) const fn is_silence(&self) -> bool {
         matches!(self, Self::Unreachable { .. } | Self::BrokeOff { .. } | Self::Unknown { silent: true, .. })
     }
 }
 
-/// How often all callers of a client repeat what may still be under way: a few hundred times at once, and beyond that no more
-/// often than they get answers. A cluster that is late because it has too much to do does not get twice as much for it. Who has
-/// no repeat left waits for one, but for no more than a second.
+/// Limits a client's retries of requests that may still be in flight, so that they do not double the load of a slow
+/// cluster. It allows a burst of a few hundred, then one per response. A caller waits at most a second for a permit.
 pub(super) struct RetryBudget(Semaphore);
 
 impl Default for RetryBudget {
@@ -84,7 +83,7 @@ impl Default for RetryBudget {
 }
 
 impl RetryBudget {
-    /// An answer came: one repeat more.
+    /// Adds one permit after a response.
     pub(super) fn answered(&self) {
         if self.0.available_permits() < REPEATS {
             self.0.add_permits(1);
@@ -98,7 +97,7 @@ impl RetryBudget {
     }
 }
 
-/// One call's attempts.
+/// The retry state of one call.
 pub(super) struct Attempts<'a> {
     limits: &'a Limits,
     nodes: &'a Nodes,
@@ -109,11 +108,11 @@ pub(super) struct Attempts<'a> {
     failed: u32,
     broken: u32,
     extensions: u32,
-    /// The key of the change, nothing for a call that changes nothing.
+    /// The idempotency key; `None` for a read.
     key: Option<String>,
     /// Whether an attempt may have taken effect.
     unknown: bool,
-    /// Why the last node that gave a reason could not do it.
+    /// The code from the last node that reported being unavailable.
     said: Option<Code>,
 }
 
@@ -147,19 +146,20 @@ impl<'a> Attempts<'a> {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// How long the next attempt may take, where it moves no bytes. While the call is known to have had no effect, a retry gets
-    /// as long as the first attempt: to cut it off at the deadline would turn a definite refusal into an unknown outcome.
+    /// The timeout of the next attempt, excluding data transfer. While the call is known to have had no effect, a retry
+    /// gets as long as the first attempt: cutting it off at the deadline would turn a definite refusal into an unknown
+    /// outcome.
     pub(super) fn limit(&self) -> Duration {
         let most = if self.unknown { self.remaining() } else { self.limits.retry_for };
         self.limits.answer.min(most).max(Duration::from_millis(1))
     }
 
-    /// How many attempts reached a node and ended without its answer.
+    /// How many attempts reached a node but got no response.
     pub(super) const fn broken(&self) -> u32 {
         self.broken
     }
 
-    /// An attempt moved a body for `spent`: that time is given back, a bounded number of times.
+    /// Extends the deadline by the time `spent` transferring a body, a bounded number of times.
     pub(super) fn extend(&mut self, spent: Duration) {
         if self.extensions < MAX_EXTENSIONS {
             self.extensions += 1;
@@ -167,22 +167,23 @@ impl<'a> Attempts<'a> {
         }
     }
 
-    /// A transfer got further: it has all its time again. Bounded by the bytes that there are.
+    /// Resets the deadline and backoff after a transfer made progress. The file size bounds the number of resets.
     pub(super) fn progressed(&mut self) {
         self.failed = 0;
         self.extensions = 0;
         self.deadline = Instant::now() + self.limits.retry_for;
     }
 
-    /// Waits until the next attempt is due. Where the first one found nobody and another node is left, that is at once.
+    /// Waits until the next attempt is due. There is no wait if the first attempt could not connect and another node is
+    /// available.
     ///
     /// # Errors
-    /// When there is none: the failure is final, or the deadline is near.
+    /// If the failure is final, or the wait would pass the deadline.
     pub(super) async fn after(&mut self, failure: Failure) -> Result<(), ClientError> {
         let is_unreachable = matches!(failure, Failure::Unreachable { .. });
         self.broken += u32::from(failure.is_silence() && !is_unreachable);
         let is_doubled = matches!(failure, Failure::Unknown { silent: true, .. });
-        // What an attempt that ran out of time says about the reason is nothing.
+        // A timeout carries no reason, so it does not replace the last reported code.
         if let Failure::NotNow { code, .. } = &failure {
             self.said = *code;
         }
@@ -246,7 +247,8 @@ impl<'a> Attempts<'a> {
 mod tests {
     use super::*;
 
-    /// Of a call to so many nodes that fails in these ways: whether it waited after each, and how many count as broken off.
+    /// Applies `failures` to a call with `nodes` nodes. Returns whether it waited after each, and the number of
+    /// interruptions.
     async fn after(nodes: u16, failures: &[fn(String) -> Failure]) -> (Vec<bool>, u32) {
         let (clock, limits, budget) = (SharedClock::system(), Limits::default(), RetryBudget::default());
         let urls = (1..=nodes).map(|port| format!("http://127.0.0.1:{port}").parse().expect("a url"));

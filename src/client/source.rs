@@ -1,5 +1,5 @@
-//! What is uploaded: bytes of a known length that can be read again from their start, so that an attempt that broke
-//! off can be repeated.
+//! Upload sources: data of known length that can be reread from the start, so that an interrupted attempt can be
+//! retried.
 
 use std::fmt;
 use std::fs::{self, File, Metadata};
@@ -27,16 +27,15 @@ use ringmaster_platform::hashing::{Hasher, sha256};
 use ringmaster_platform::local::{self, Kind};
 use ringmaster_types::Sha256;
 
-/// A file of no more than this is read before it is sent, so that the node can compare what comes with its digest and refuse
-/// what differs. It is in the page cache then, and read again in no time. A larger one would be read from the disk twice:
-/// it is compared when it is there.
+/// A file up to this size is hashed before it is sent, so that the node can reject corrupt data; the second read hits
+/// the page cache. A larger file would be read from disk twice, so its digest is compared after the upload.
 const HASHED_BEFORE: u64 = 64 << 20;
-/// The part of a file that is read at once.
+/// The size of one read from a file.
 const CHUNK: usize = 256 * 1024;
 
-/// One reading of a source.
+/// A reader for one pass over a source.
 pub type SourceReader = Box<dyn AsyncRead + Send + Unpin>;
-/// Told how many bytes of the running attempt were handed to the network; starts again at 0 with each attempt.
+/// Receives the number of bytes sent in the current attempt. The count restarts at 0 with each attempt.
 pub type Progress = Arc<dyn Fn(u64) + Send + Sync>;
 
 type Open = dyn Fn() -> BoxFuture<'static, io::Result<SourceReader>> + Send + Sync;
@@ -47,32 +46,31 @@ type OpenAt = dyn Fn(u64) -> io::Result<SourceReader> + Send + Sync;
 pub struct Source {
     name: String,
     length: u64,
-    /// When it was changed, for a file that a user has named: seconds since 1970 with a fraction.
+    /// The modification time of a file that the user specified, in fractional Unix seconds.
     modified: Option<String>,
-    /// Known before it is sent.
+    /// The digest, if known before sending.
     digest: Option<Sha256>,
-    /// Of what was sent, where it was not known before; of the last attempt that handed over all of it.
+    /// If `digest` is unknown: the digest from the last attempt that sent all data.
     sent: Arc<Mutex<Option<Sha256>>>,
     open: Arc<Open>,
-    /// Where it can be read from any byte on.
+    /// Set if the source is seekable.
     open_at: Option<Arc<OpenAt>>,
-    /// Somebody else takes the digest of what is read.
     hashed: bool,
 }
 
 impl Source {
-    /// What a name of this machine leads to.
+    /// Opens a local path.
     ///
-    /// A file is sent as it is: it is opened once, and one that is changed while it is sent is refused rather than sent in
-    /// two halves. So is a block device, as long as it is. What can be read but once, or tells no true size (a pipe, a
-    /// device, files of `/proc`), is read to its end first and kept, as [`Self::stream`] does.
+    /// A regular file is opened once and read in place; the upload fails if the file changes meanwhile. A block device
+    /// is also read in place, at its full length. Input that can only be read once or reports no true size (a pipe, a
+    /// character device, files in `/proc`) is spooled first, as by [`Self::stream`].
     ///
     /// # Errors
-    /// When it cannot be read, is changed meanwhile, or is a directory or a socket.
+    /// If the file cannot be read, changes meanwhile, or is a directory or a socket.
     pub async fn file(path: impl Into<PathBuf>) -> Result<Self, ClientError> {
         let path = path.into();
         let name = path.display().to_string();
-        // A pipe is waited for until somebody writes into it.
+        // Opening a pipe blocks until it has a writer.
         blocking(move || {
             let cannot = |error: &io::Error| ClientError::local(format_args!("cannot read {name}"), error);
             let (file, kind) = open_any(&path).map_err(|error| cannot(&error))?;
@@ -94,17 +92,17 @@ impl Source {
                 let source = Self::opened(name, length, Some(digest), file, Some(seen));
                 return Ok(Self { modified: seen.told(), ..source });
             }
-            // Nobody has changed it, and it is longer or shorter than it says.
+            // The file is unchanged, but its reported size is wrong.
             (&file).rewind().map_err(|error| cannot(&error))?;
             Self::kept(name, file)
         })
         .await
     }
 
-    /// A regular file of which the digest is known, and which is compared by whoever gets it.
+    /// Opens a regular file with a known digest, which the receiver verifies.
     ///
     /// # Errors
-    /// When it cannot be read, or is no regular file.
+    /// If the file cannot be read, or is not a regular file.
     pub async fn known(path: impl Into<PathBuf>, digest: Sha256) -> Result<Self, ClientError> {
         let path = path.into();
         let name = path.display().to_string();
@@ -116,11 +114,10 @@ impl Source {
         .await
     }
 
-    /// What can be read but once: it is read to its end and kept, in memory or in a temporary file. `name` is for error
-    /// messages.
+    /// Spools input that can only be read once into memory or a temporary file. `name` is for error messages.
     ///
     /// # Errors
-    /// When it cannot be read, or there is no room to keep it.
+    /// If the input cannot be read, or there is no space to spool it.
     pub async fn stream(name: impl Into<String>, from: impl Read + Send + 'static) -> Result<Self, ClientError> {
         let name = name.into();
         blocking(move || Self::kept(name, from)).await
@@ -149,7 +146,7 @@ impl Source {
         })
     }
 
-    /// Several files, one behind the other, of `length` bytes together.
+    /// The concatenation of several files, `length` bytes in total.
     pub fn files(name: impl Into<String>, length: u64, digest: Option<Sha256>, paths: Vec<PathBuf>) -> Self {
         let paths = Arc::new(paths);
         let open = move || {
@@ -184,32 +181,31 @@ impl Source {
         Self { name, length, modified: None, digest: None, sent: Arc::default(), open, open_at: None, hashed: false }
     }
 
-    /// In bytes.
+    /// The length in bytes.
     pub const fn length(&self) -> u64 {
         self.length
     }
 
-    /// What goes into the header [`MTIME`](ringmaster_protocol::api::MTIME).
+    /// The value of the [`MTIME`](ringmaster_protocol::api::MTIME) header.
     pub(super) fn modified(&self) -> Option<&str> {
         self.modified.as_deref()
     }
 
-    /// What is announced with it.
+    /// The digest to send with the request, if known in advance.
     pub const fn digest(&self) -> Option<Sha256> {
         self.digest
     }
 
-    /// Of what was sent, for the answer to be compared with; nothing where no attempt handed over all of it.
+    /// The digest to compare the response with. `None` if it was not known in advance and no attempt sent all data.
     pub(super) fn sent(&self) -> Option<Sha256> {
         self.digest.or_else(|| *self.sent.lock())
     }
 
-    /// Whether it can be read from any byte on.
     pub(super) const fn begins_anywhere(&self) -> bool {
         self.open_at.is_some()
     }
 
-    /// What is behind its first `from` bytes, with what is read of it going into `digest`.
+    /// The data from offset `from` on. Reading it updates `digest`.
     pub(super) fn rest(&self, from: u64, digest: &Arc<Mutex<RunningDigest>>) -> Self {
         let (source, digest) = (self.clone(), digest.clone());
         let open = move || {
@@ -223,7 +219,7 @@ impl Source {
         Self { hashed: true, ..Self::reader(self.name.clone(), length, open) }
     }
 
-    /// A range of its bytes, which the caller hashes separately.
+    /// A byte range of the source, which the caller hashes separately.
     pub(super) fn section(&self, range: Range<u64>) -> Self {
         let (source, from) = (self.clone(), range.start);
         let open = move || std::future::ready(source.read_from(from)).boxed();
@@ -231,7 +227,7 @@ impl Source {
     }
 
     /// # Errors
-    /// When it cannot be read, or was changed.
+    /// If the source cannot be read, or has changed.
     pub(super) fn read_from(&self, from: u64) -> io::Result<SourceReader> {
         let open_at = self.open_at.as_ref().ok_or_else(|| io::Error::other("it cannot be read from an offset"))?;
         open_at(from)
@@ -257,7 +253,7 @@ impl fmt::Debug for Source {
     }
 }
 
-/// What a file looked like at first.
+/// A file's metadata when it was opened, used to detect modifications.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Seen {
     length: u64,
@@ -271,7 +267,7 @@ impl Seen {
         Ok(Self { length: metadata.len(), modified: (metadata.mtime(), metadata.mtime_nsec()) })
     }
 
-    /// The time as a node reads it; nothing before 1970.
+    /// Formats the modification time for a node; `None` before 1970.
     fn told(self) -> Option<String> {
         let (seconds, nanoseconds) = self.modified;
         (seconds >= 0).then(|| format!("{seconds}.{:03}", nanoseconds / 1_000_000))
@@ -287,8 +283,8 @@ impl Seen {
     }
 }
 
-/// A reading of the bytes from `from` to `length` of an open file. Where `seen` is given the last of them are not given away before it
-/// is certain that the file still looks so: no node ever has the whole of one that was changed.
+/// Reads the bytes `from..length` of an open file. With `original`, the last chunk is withheld unless the file is
+/// unchanged, so no node ever receives all of a modified file.
 fn part_of(file: Arc<File>, from: u64, length: u64, seen: Option<Seen>) -> io::Result<SourceReader> {
     seen.map_or(Ok(()), |seen| seen.must_hold(&file))?;
     let chunks = stream::try_unfold(from, move |at| {
@@ -316,7 +312,7 @@ fn part_of(file: Arc<File>, from: u64, length: u64, seen: Option<Seen>) -> io::R
     Ok(Box::new(StreamReader::new(Box::pin(chunks))))
 }
 
-/// The number of bytes until the end, and their digest. More than what is hashed at once is not looked at.
+/// Returns the length and digest of the rest of the file. Stops reading once `MAX_PREHASH_BYTES` is exceeded.
 fn sum(mut file: &File) -> io::Result<(u64, Sha256)> {
     let (mut hash, mut length) = (Hasher::new(), 0);
     let mut chunk = vec![0; CHUNK];
@@ -331,7 +327,7 @@ fn sum(mut file: &File) -> io::Result<(u64, Sha256)> {
     Ok((length, hash.finish()))
 }
 
-/// Opens whatever has bytes. For the other end of a pipe it waits.
+/// Opens a file, device or pipe. Blocks until a pipe has a writer.
 fn open_any(path: &Path) -> io::Result<(File, Kind)> {
     let kind = Kind::of(fs::metadata(path)?.file_type());
     if matches!(kind, Kind::Directory | Kind::Socket) {
@@ -354,7 +350,7 @@ async fn blocking<T: Send + 'static>(
     done.unwrap_or_else(|error| Err(ClientError::local("cannot read", &io::Error::other(error))))
 }
 
-/// Takes the digest of what is read through it, and tells it when all of it was read.
+/// Hashes the data read through it, and publishes the digest at the end.
 struct Hashing {
     reader: SourceReader,
     hash: Option<Hasher>,
@@ -386,17 +382,17 @@ impl AsyncRead for Hashing {
     }
 }
 
-/// The digest of the first bytes of a source, as far as they were read by whoever sends them, in whatever pieces.
+/// The digest of the prefix of a source that has been read so far, across requests.
 #[derive(Clone, Default)]
 pub(super) struct RunningDigest {
-    /// Unlike [`Hasher`], it reveals its state.
+    /// Unlike [`Sha256Hasher`], this type exposes its state.
     hash: sha2::Sha256,
-    /// How many bytes that is.
+    /// The number of bytes hashed.
     at: u64,
 }
 
 impl RunningDigest {
-    /// Takes what was read from `from` on, and passes by what it has already.
+    /// Hashes `bytes`, which start at offset `from`, skipping any that are already hashed.
     pub(super) fn take(&mut self, from: u64, bytes: &[u8]) {
         let known = usize::try_from(self.at.saturating_sub(from)).unwrap_or(usize::MAX);
         if from <= self.at && known < bytes.len() {
@@ -442,7 +438,7 @@ pub(super) async fn digest_on(source: &Source, digest: &Mutex<RunningDigest>, to
     }
 }
 
-/// Gives what is read through it to a running digest.
+/// Feeds the data read through it into a running digest.
 struct Digesting {
     reader: SourceReader,
     at: u64,

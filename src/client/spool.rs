@@ -1,8 +1,8 @@
-//! What can be read but once (standard input, a pipe, a device, a file without a size), kept until it is stored: an upload
-//! that breaks off is sent again from its start, and its digest is known before its first byte is sent.
+//! Spools input that can only be read once (standard input, a pipe, a device, a file without a size), so that an upload
+//! can be retried and its digest is known in advance.
 //!
-//! A small one stays in memory. A larger one goes into a temporary file without a name, which goes with the process,
-//! however that ends.
+//! Small input stays in memory. Larger input goes into an unnamed temporary file, which disappears however the process
+//! ends.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -13,18 +13,16 @@ use super::error::ClientError;
 use ringmaster_platform::hashing::Hasher;
 use ringmaster_types::Sha256;
 
-/// What stays in memory.
 const IN_MEMORY: usize = 1 << 20;
-/// What is left free of the disk for others: a twentieth of it, and no more than this.
+/// Spooling leaves 5% of the disk free, up to this many bytes.
 const MOST_LEFT_FREE: u64 = 1 << 30;
 
-/// Bytes that can be read again.
 pub(super) enum Kept {
     InMemory(Bytes),
     OnDisk(File),
 }
 
-/// All that there was to read.
+/// A complete, rereadable copy of the input.
 pub(super) struct Spool {
     pub(super) kept: Kept,
     pub(super) length: u64,
@@ -35,7 +33,7 @@ impl Spool {
     /// Reads to the end. Blocks.
     ///
     /// # Errors
-    /// When it cannot be read, or cannot be kept.
+    /// If the input cannot be read or spooled.
     pub(super) fn fill(name: &str, mut from: impl Read) -> Result<Self, ClientError> {
         let mut hash = Hasher::new();
         let (mut file, mut length) = (None, 0);
@@ -60,7 +58,7 @@ impl Spool {
     }
 }
 
-/// Appends to the file, which is made for the first of it.
+/// Appends to `file`, creating it on the first call.
 fn put_aside(file: Option<File>, bytes: &[u8]) -> io::Result<File> {
     let mut file = file.map_or_else(tempfile::tempfile, Ok)?;
     let disk = rustix::fs::fstatvfs(&file)?;

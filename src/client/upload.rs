@@ -1,4 +1,4 @@
-//! `/write` and `/update`: files on their way in.
+//! File uploads through `/write` and `/update`.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -14,26 +14,27 @@ use super::source::{Progress, Source};
 use ringmaster_protocol::api;
 use ringmaster_protocol::uploads::Target;
 
-/// The `ETag` of a version: a version alone comes again after a file was deleted and made anew.
+/// The `ETag` of a version. It includes the file id, because version numbers recur when a file is deleted and
+/// recreated.
 pub fn etag(file_id: u64, version: u64) -> String {
     format!("\"{file_id}-{version}\"")
 }
 
-/// What may go with a new file.
+/// Options for creating a file.
 #[derive(Clone, Default)]
 pub struct WriteOptions {
-    /// The media type; the server's default where it is not given.
+    /// The media type; `None` selects the server's default.
     pub content_type: Option<String>,
     pub progress: Option<Progress>,
 }
 
-/// What may go with a new version.
+/// Options for storing a new version.
 #[derive(Clone, Default)]
 pub struct UpdateOptions {
     pub content_type: Option<String>,
     /// Needed while the file is locked.
     pub lock_token: Option<String>,
-    /// An [`etag`]: the update is refused where another version is there.
+    /// The update is refused unless the file has this [`etag`].
     pub if_match: Option<String>,
     pub progress: Option<Progress>,
 }
@@ -42,7 +43,7 @@ impl Directory {
     /// Stores a new file at `file.path`, with its missing parents.
     ///
     /// # Errors
-    /// Refused with `already_exists` where the path is taken.
+    /// `already_exists` if the path is taken.
     pub async fn write(
         &self,
         file: &api::FileName,
@@ -68,10 +69,10 @@ impl Directory {
         self.store(request, &source).await
     }
 
-    /// Stores a new version of a file that is there.
+    /// Stores a new version of an existing file.
     ///
     /// # Errors
-    /// Refused with `not_found`, `locked` or `version_conflict` where the file is not as the caller believes.
+    /// `not_found`, `locked` or `version_conflict` if the file is missing, locked or has another etag.
     pub async fn update(
         &self,
         file: &api::FileName,
@@ -104,7 +105,7 @@ impl Directory {
         self.store(request, &source).await
     }
 
-    /// Sends it with its digest, where that is known, and compares what was stored with what was sent.
+    /// Uploads the source with its digest, if known, and compares the digests of the stored and the sent data.
     async fn store(&self, mut request: Request, source: &Source) -> Result<api::Stat, ClientError> {
         if let Some(digest) = source.digest() {
             request.set(REPR_DIGEST, &format!("sha-256=:{}:", BASE64_STANDARD.encode(digest.0)))?;

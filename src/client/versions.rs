@@ -1,4 +1,4 @@
-//! The calls about what files were, the trash, copies, and how much there is.
+//! Calls for versions, the trash, file copies and usage.
 
 use super::calls::Page;
 use super::directory::Directory;
@@ -13,15 +13,15 @@ impl Directory {
     /// One page of a file's versions, the newest first.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller may only read the file.
+    /// `forbidden` if the caller may only read the file.
     pub async fn versions(&self, file: &FileName, page: &Page) -> Result<Versions, ClientError> {
         self.call_json(&Request::get("/versions").file(file).page(page)).await
     }
 
-    /// Makes an old version the next one. `if_match` is an etag of what is there now.
+    /// Restores an old version as the newest. `if_match` is the expected current etag.
     ///
     /// # Errors
-    /// Refused with `not_found` where the version is not kept, `version_conflict` where another one is there.
+    /// `not_found` if the version is not retained, `version_conflict` if the etag differs.
     pub async fn restore_version(&self, restore: &RestoreVersion, if_match: Option<&str>) -> Result<Stat, ClientError> {
         let mut request = Request::change("/versions/restore", self.next_key(), restore)?;
         if let Some(etag) = if_match {
@@ -30,7 +30,7 @@ impl Directory {
         self.call_json(&request).await
     }
 
-    /// One page of what was deleted and can be had back.
+    /// One page of the deleted entries that can be restored.
     ///
     /// # Errors
     /// As every call.
@@ -39,28 +39,28 @@ impl Directory {
     }
 
     /// # Errors
-    /// Refused with `not_found` where it is not in the caller's trash, `already_exists` where the path is taken.
+    /// `not_found` if the entry is not in the caller's trash, `already_exists` if the path is taken.
     pub async fn restore_trashed(&self, restore: &RestoreTrashed) -> Result<Stat, ClientError> {
         self.call_json(&Request::change("/trash/restore", self.next_key(), restore)?).await
     }
 
-    /// Gives up one entry of the trash, or as many as one call takes: the answer says whether there are more.
+    /// Permanently deletes one trash entry, or one batch of entries. The response says whether more remain.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such entry.
+    /// `not_found` if the entry does not exist.
     pub async fn empty_trash(&self, file_id: Option<u64>) -> Result<Emptied, ClientError> {
         self.call_json(&Request::change("/trash/empty", self.next_key(), &EmptyTrash { file_id })?).await
     }
 
-    /// A new file with the content of another.
+    /// Creates a file with the content of another.
     ///
     /// # Errors
-    /// Refused with `already_exists` where the path is taken, `quota_exceeded` where the tree's owner has too much.
+    /// `already_exists` if the path is taken, `quota_exceeded` if the tree's owner would exceed a quota.
     pub async fn copy(&self, copy: &Copy) -> Result<Stat, ClientError> {
         self.call_json(&Request::change("/copy", self.next_key(), copy)?).await
     }
 
-    /// What the caller has, and may have.
+    /// The caller's usage and quotas.
     ///
     /// # Errors
     /// As every call.
@@ -71,7 +71,7 @@ impl Directory {
     /// One page of all accounts.
     ///
     /// # Errors
-    /// Refused with `forbidden` where the caller is no admin, as the next two.
+    /// `forbidden` unless the caller is an admin, as for `user` and `set_quota`.
     pub async fn users(&self, page: &Page) -> Result<Users, ClientError> {
         self.call_json(&Request::get("/admin/users").page(page)).await
     }
@@ -79,7 +79,7 @@ impl Directory {
     /// One account.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is none of that name.
+    /// `not_found` if no account has that name.
     pub async fn user(&self, username: &str) -> Result<UserInfo, ClientError> {
         let users: Users = self.call_json(&Request::get("/admin/users").query("username", username)).await?;
         users
@@ -89,10 +89,10 @@ impl Directory {
             .ok_or_else(|| ClientError::untrusted("the node's response lists no user: try another node"))
     }
 
-    /// Sets both bounds of a user.
+    /// Sets both quotas of a user.
     ///
     /// # Errors
-    /// Refused with `not_found` where there is no such user.
+    /// `not_found` if the user does not exist.
     pub async fn set_quota(&self, quota: &Quota) -> Result<UserInfo, ClientError> {
         self.call_json(&Request::change("/admin/quota", self.next_key(), quota)?).await
     }

@@ -1,4 +1,4 @@
-//! What no single value shows: that ports, urls, members and durations go together.
+//! Validates the ranges and the mutual consistency of ports, URLs, members and durations.
 
 mod edge;
 
@@ -11,30 +11,29 @@ use tracing_subscriber::EnvFilter;
 
 use super::{ConfigError, Connections, DirectoryConfig, FileServerConfig, Log, Server};
 
-/// The least log between two snapshots, in bytes.
 const SMALLEST_LOG: u64 = 1 << 20;
 /// The longest duration that makes sense for anything here; longer ones are mistakes such as "30d" for "30s".
 const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Less than this, and what one read needs drives out what the next one needs.
+/// With a smaller cache, each read would evict the blocks that the next one needs.
 const SMALLEST_CACHE: u64 = 8 << 20;
 /// `cluster.name` is shown in tables and used as a metric label.
 const MAX_NAME_BYTES: usize = 64;
 /// The length of a DNS name, because Kubernetes node names serve as zones.
 const MAX_ZONE_BYTES: usize = 253;
-/// Less than this and a file server could not take a single chunk with its checksums.
-/// Of blobs that are packed.
+/// Packed blobs are buffered in memory, so their size is limited. `MIN_CAPACITY` leaves space for a chunk with its
+/// checksums.
 const MOST_PACKED: u64 = 1 << 20;
 const MIN_CAPACITY: u64 = 1 << 20;
-/// In bytes per second. The scrubber reads no slower while there is anything to read.
+/// The scrubber's own minimum rate, in bytes per second.
 const MIN_SCRUB_RATE: u64 = 1 << 20;
 
 /// Each disk has its own threads, memory and share of the connections.
 const MAX_DISKS: usize = 64;
 
-/// With less the parts that strangers, users and members have are of a few connections each.
+/// With fewer, the shares of unauthenticated clients, users and members would be only a few connections each.
 const MIN_CONNECTIONS: u64 = 16;
 
-/// Less than a few whole JSON bodies.
+/// Enough for a few complete JSON bodies.
 const SMALLEST_UNFINISHED: u64 = 4 << 20;
 
 #[derive(Default)]
@@ -51,7 +50,7 @@ impl Problems {
         if self.0.is_empty() { Ok(()) } else { Err(ConfigError(self.0)) }
     }
 
-    /// What the paths alone show. Links and file systems are examined when a disk is opened, because that can hang.
+    /// Checks only the paths. Links and file systems are examined when a disk is opened, because that can hang.
     fn disks(&mut self, server: &Server) {
         let (has_one, count) = (!server.data_dir.as_os_str().is_empty(), server.data_dirs.len());
         self.require(!has_one || count == 0, || {

@@ -1,4 +1,4 @@
-//! Where a process meets those who are not of the cluster: who may watch it.
+//! The configuration of client TLS and of the metrics listener.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -7,10 +7,10 @@ use serde::Deserialize;
 
 use super::{DirectoryConfig, FileServerConfig, values};
 
-/// What the port for metrics is above the one beside which it stands, or below it where there is none above.
+/// The default metrics port is this far above the main port, or below it if no higher port is available.
 const BESIDE: u16 = 100;
 
-/// The certificate that a directory node shows users, and its key.
+/// The certificate that a directory node presents to clients, and its key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
@@ -21,13 +21,13 @@ pub struct Tls {
 }
 
 impl DirectoryConfig {
-    /// The files with the certificate for users and its key; nothing where they are served in plain HTTP.
+    /// The certificate and key files for clients; `None` for plain HTTP.
     pub fn tls(&self) -> Option<(&Path, &Path)> {
         Some((self.tls.certificate.as_deref()?, self.tls.key.as_deref()?))
     }
 }
 
-/// Where a process is watched.
+/// The address and token of the metrics listener.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Metrics {
@@ -38,7 +38,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// `taken` are the addresses that the process has already, the one beside which it stands first.
+    /// `taken` are the process's other listen addresses, the main one first.
     fn listen(&self, taken: &[SocketAddr]) -> SocketAddr {
         let port = taken.first().map_or(0, SocketAddr::port);
         let is_free = |port: &u16| taken.iter().all(|taken| taken.port() != *port);
@@ -51,12 +51,12 @@ impl Metrics {
 macro_rules! watched {
     ($config:ident, $($section:ident . $listen:ident),+) => {
         impl $config {
-            /// The address for those who watch this process.
+            /// The listen address for metrics.
             pub fn metrics_listen(&self) -> SocketAddr {
                 self.metrics.listen(&[$(self.$section.$listen),+])
             }
 
-            /// The file with the token that they have to send.
+            /// The file with the bearer token for metrics.
             pub fn metrics_token_file(&self) -> Option<&Path> {
                 self.metrics.token_file.as_deref()
             }

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 /// Replaces a leading `~` with the home directory.
 ///
-/// `literal` is where `path` leads without that. If something exists there it is returned, so that data in a folder
-/// named `~` stays in use.
+/// `literal` is the location of `path` without expansion. If it exists it is returned, so that data in a folder named
+/// `~` stays in use.
 ///
 /// # Errors
 /// For `~USER/…`, and when the home directory is unknown.

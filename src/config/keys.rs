@@ -1,5 +1,5 @@
-//! Every configuration key, once: what it takes, its default, and what it means. Loading, error messages and the
-//! reference in `docs/operate/configuration.md` all come from these two tables, so none of them can lag behind another.
+//! The single definition of every configuration key: its type, default and description. Loading, error messages and the
+//! reference in `docs/operate/configuration.md` all use these two tables, so they cannot disagree.
 
 mod edge;
 mod maintenance;
@@ -15,7 +15,7 @@ use edge::{INSECURE, METRICS_LISTEN, METRICS_TOKEN_FILE, TLS_CERTIFICATE, TLS_KE
 /// and the like, which belong to the command line client.
 pub const ENV_PREFIX: &str = "RINGMASTER__";
 
-/// What a key takes, which decides how the text of an environment variable or a flag is read.
+/// The type of a key's value, which determines how an environment variable or a flag is parsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Takes {
     Integer,
@@ -31,9 +31,9 @@ pub enum Takes {
     Size,
     Choice(&'static [&'static str]),
     Members,
-    /// Addresses, and networks by their prefix.
+    /// IP addresses and CIDR networks.
     Networks,
-    /// Where pages in a browser come from, or `*`.
+    /// Browser origins, or `*`.
     Origins,
     /// A list of strings, separated by commas in an environment variable.
     Texts,
@@ -41,7 +41,7 @@ pub enum Takes {
 }
 
 impl Takes {
-    /// How a message says what is expected.
+    /// Describes the expected value for an error message.
     pub fn expected(self) -> String {
         match self {
             Self::Integer => "an integer".into(),
@@ -88,21 +88,21 @@ impl Takes {
     }
 }
 
-/// Where a key's value comes from when nobody gives one.
+/// The default of a configuration key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DefaultValue {
-    /// Loading fails without it.
+    /// Loading fails unless the key is set.
     Required,
-    /// There is none; the column of the reference says what that means.
+    /// The key has no default. The text explains the effect in the reference.
     Absent(&'static str),
-    /// As it would be written in an environment variable.
+    /// The default, in the syntax of an environment variable.
     Value(&'static str),
 }
 
 /// One configuration key.
 #[derive(Clone, Copy, Debug)]
 pub struct Key {
-    /// With dots, as in `replication.interval`.
+    /// The dotted name, such as `replication.interval`.
     pub name: &'static str,
     pub takes: Takes,
     pub default: DefaultValue,
@@ -112,7 +112,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// The environment variable that sets it.
+    /// The environment variable that sets this key.
     pub fn variable(&self) -> String {
         format!("{ENV_PREFIX}{}", self.name.to_uppercase().replace('.', "__"))
     }
@@ -144,7 +144,7 @@ impl Role {
         }
     }
 
-    /// As in "the configuration of a file server".
+    /// The role's name in messages, such as "file server".
     pub const fn noun(self) -> &'static str {
         match self {
             Self::Directory => "directory node",
@@ -152,7 +152,7 @@ impl Role {
         }
     }
 
-    /// The subcommand of `ringmaster` that runs it.
+    /// The subcommand of `ringmaster` that runs this role.
     pub const fn command(self) -> &'static str {
         match self {
             Self::Directory => "directory",

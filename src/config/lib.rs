@@ -63,9 +63,9 @@ impl ConfigError {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DirectoryConfig {
-    /// Users are served in plain HTTP, also those of other machines.
+    /// Allows plain HTTP even for clients on other machines.
     pub insecure: bool,
-    /// Whose word about where requests come from is believed.
+    /// Proxies that are trusted to report the client's address.
     #[serde(deserialize_with = "values::networks")]
     pub trusted_proxies: Vec<IpNet>,
     pub node: Node,
@@ -136,7 +136,7 @@ pub struct DirectoryCluster {
     pub join: bool,
 }
 
-/// One of the first members of a cluster.
+/// An entry of `cluster.members`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
@@ -150,33 +150,33 @@ pub struct Member {
 pub struct Replication {
     #[serde(deserialize_with = "values::duration")]
     pub interval: Duration,
-    /// Only the value at bootstrap; what holds is the replicated policy.
+    /// Used only at bootstrap; afterwards the replicated policy applies.
     pub copies: u32,
-    /// Likewise only the value at bootstrap.
+    /// Used only at bootstrap, like `copies`.
     pub min_copies: u32,
     /// Whether `copies` and `min_copies` rise by themselves as machines join. Only the value at bootstrap counts.
     pub grow: bool,
-    /// Copyings of more than 4 MiB that one file server takes part in at once.
+    /// Maximum concurrent repair and rebalancing transfers over 4 MiB per file server.
     pub streams: u32,
-    /// Bytes per second that the job reads and writes at one file server. Without it, that depends on whether users use the server.
+    /// Repair and rebalancing bytes per second per file server. If unset, the limit depends on client load.
     #[serde(default, deserialize_with = "values::optional_size")]
     pub server_bandwidth: Option<u64>,
-    /// Bytes per second that the job has copied, in all.
+    /// Repair and rebalancing bytes per second for the whole cluster.
     #[serde(deserialize_with = "values::size")]
     pub bandwidth: u64,
 }
 
-/// Which file servers new files go to.
+/// Settings for choosing the file servers of new files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Placement {
     #[serde(deserialize_with = "values::level_by")]
     pub by: LevelBy,
-    /// In percent of a server's capacity, 10 to 98.
+    /// The usage at which a server is full, in percent of its capacity: 10 to 98.
     pub high_water: u64,
 }
 
-/// The first two are only the values at bootstrap; what holds is the replicated policy.
+/// `linger`, `grace` and `quarantine` are used only at bootstrap; afterwards the replicated policy applies.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Garbage {
@@ -186,7 +186,7 @@ pub struct Garbage {
     pub grace: Duration,
     #[serde(deserialize_with = "values::duration")]
     pub quarantine: Duration,
-    /// Between two complete inventories of a file server.
+    /// The interval between complete inventories of a file server.
     #[serde(deserialize_with = "values::duration")]
     pub inventory: Duration,
 }
@@ -198,10 +198,10 @@ pub struct Detection {
     pub heartbeat: Duration,
     #[serde(deserialize_with = "values::duration")]
     pub dead_after: Duration,
-    /// For how long one that is down is waited for where one other copy counts.
+    /// A server's downtime before files with one remaining copy are repaired.
     #[serde(deserialize_with = "values::duration")]
     pub lone_after: Duration,
-    /// The same where more do.
+    /// A server's downtime before files with more remaining copies are repaired.
     #[serde(deserialize_with = "values::duration")]
     pub out_after: Duration,
 }
@@ -222,45 +222,44 @@ pub struct Http {
     pub public_url: Option<BaseUrl>,
 }
 
-/// What a follower does with an upload.
+/// How a follower handles an upload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum WriteRouting {
-    /// Answers 307 with a ticket where the client says by `Expect: 100-continue` that it waits with the body, and called
-    /// the node by its own address.
+    /// Responds 307 with a ticket if the client sent `Expect: 100-continue` and used the node's own address.
     Redirect,
     /// Streams the body to the file servers itself and forwards only the commit.
     Forward,
 }
 
-/// What connections may cost.
+/// Connection limits and timeouts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Connections {
-    /// In all; a part of the descriptors where it is `None`.
+    /// Maximum number of connections; `None` derives it from the open file limit.
     #[serde(default)]
     pub max: Option<u64>,
-    /// For the head of a request.
+    /// Timeout for request headers.
     #[serde(deserialize_with = "values::duration")]
     pub head: Duration,
-    /// Between two requests.
+    /// Timeout between two requests.
     #[serde(deserialize_with = "values::duration")]
     pub idle: Duration,
-    /// Bytes per second of the body of a caller who has not authenticated.
+    /// Minimum body rate of an unauthenticated client, in bytes per second.
     #[serde(deserialize_with = "values::size")]
     pub slowest: u64,
-    /// For which such a caller may leave an answer unread.
+    /// How long an unauthenticated client may leave a response unread.
     #[serde(deserialize_with = "values::duration")]
     pub stall: Duration,
-    /// For which who has authenticated may pause.
+    /// How long an authenticated client may pause a transfer.
     #[serde(deserialize_with = "values::duration")]
     pub pause: Duration,
-    /// Bytes of requests that are not whole yet; of a directory node alone.
+    /// Memory for incomplete requests, in bytes. Directory nodes only.
     #[serde(default, deserialize_with = "values::size")]
     pub unfinished: u64,
 }
 
-/// How many requests of each class a node has in hand at the most.
+/// A node's limits on concurrent requests, by class.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Shedding {
@@ -272,17 +271,17 @@ pub struct Shedding {
     pub logins: u64,
 }
 
-/// Whom guessing of passwords is refused, and when.
+/// Rate limits against password guessing and mass signups.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Logins {
-    /// Wrong passwords of one account before it has to wait.
+    /// Failed logins per account before backoff starts.
     pub account_failures: u64,
-    /// Wrong passwords from one address before it has to wait.
+    /// Failed logins per address before backoff starts.
     pub address_failures: u64,
     #[serde(deserialize_with = "values::duration")]
     pub longest_wait: Duration,
-    /// Accounts that an address may ask for within an hour, where anybody may make one.
+    /// Open signups per address and hour.
     pub address_signups: u64,
 }
 
@@ -293,17 +292,17 @@ pub struct Limits {
     pub max_file_bytes: u64,
 }
 
-/// The Raft log and the index on this node's disk, and what it keeps in memory.
+/// A directory node's caches and disk reserve.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Storage {
-    /// Bytes of memory for what is read of them.
+    /// The size of the block cache for the Raft log and the index, in bytes.
     #[serde(deserialize_with = "values::size")]
     pub cache: u64,
     /// Bytes of memory for small files that are read often.
     #[serde(deserialize_with = "values::size")]
     pub file_cache: u64,
-    /// Bytes of the disk that are to stay free; a part of it where it is `None`.
+    /// Disk space to keep free, in bytes; `None` derives it from the disk's size.
     #[serde(default, deserialize_with = "values::optional_size")]
     pub reserve: Option<u64>,
 }
@@ -332,15 +331,15 @@ pub struct Raft {
     pub election_min: Duration,
     #[serde(deserialize_with = "values::duration")]
     pub election_max: Duration,
-    /// Changes between two snapshots.
+    /// Log entries between two snapshots.
     pub snapshot_after: u64,
-    /// Or bytes of them, whichever comes first.
+    /// Log bytes between two snapshots, if reached before `snapshot_after`.
     #[serde(deserialize_with = "values::size")]
     pub snapshot_after_bytes: u64,
-    /// Bytes of the log that stay though a snapshot covers them.
+    /// Log bytes retained although a snapshot covers them.
     #[serde(deserialize_with = "values::size")]
     pub keep_log: u64,
-    /// For how long they stay.
+    /// Maximum time for which `keep_log` is retained.
     #[serde(deserialize_with = "values::duration")]
     pub keep_log_for: Duration,
     /// Bytes of a snapshot that one request carries.
@@ -355,7 +354,7 @@ pub struct Raft {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Test {
-    /// The bug that this process is to have.
+    /// The bug to inject into this process.
     #[serde(deserialize_with = "values::plant")]
     pub plant: Option<InjectedBug>,
     /// The length of a day in lifecycle rules.
@@ -413,7 +412,7 @@ pub struct Server {
     pub zone: String,
     /// Empty for the host of the advertised URL.
     pub machine: String,
-    /// The most bytes that it stores; as much as the disk holds where it is `None`.
+    /// Maximum bytes stored per disk; `None` selects the disk's size.
     #[serde(default, deserialize_with = "values::optional_size")]
     pub capacity: Option<u64>,
 }
@@ -433,30 +432,30 @@ impl Server {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct FileServerCluster {
-    /// The directory nodes that it registers with and sends heartbeats to.
+    /// The directory nodes that the server registers with and sends heartbeats to.
     pub directory: Vec<MemberUrl>,
-    /// A token by which the cluster comes to know a server that is new to it.
+    /// The file with the join token that admits a new server.
     #[serde(default, deserialize_with = "values::optional_path")]
     pub join_token_file: Option<PathBuf>,
 }
 
-/// How it keeps blobs.
+/// Settings of a file server's blob store.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Store {
-    /// In bytes; zero for never.
+    /// Blobs up to this many bytes are packed; zero disables packing.
     #[serde(deserialize_with = "values::size")]
     pub pack_below: u64,
 }
 
-/// How it looks for damage in what nobody reads.
+/// Settings of the background verification of stored data.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scrub {
-    /// Zero for never.
+    /// The duration of one full pass; zero disables automatic scrubs.
     #[serde(deserialize_with = "values::duration")]
     pub interval: Duration,
-    /// Bytes per second.
+    /// Maximum read rate, in bytes per second.
     #[serde(deserialize_with = "values::size")]
     pub max_rate: u64,
 }

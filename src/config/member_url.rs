@@ -1,4 +1,4 @@
-//! Where a machine of the cluster is for the others.
+//! The URL at which other cluster members reach a member.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use super::values::parse_url;
 
-/// `https://host:port` without a path: two spellings of one place compare equal. Connections between machines are always
-/// TLS, so that `http` and `https` in front say the same.
+/// A normalized `https://host:port` without a path. Connections between members always use TLS, so `http` is read as
+/// `https`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct MemberUrl(String);
 
 impl MemberUrl {
-    /// Without a slash at its end.
+    /// The URL, without a trailing slash.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -26,7 +26,7 @@ impl MemberUrl {
         Self(format!("https://{address}"))
     }
 
-    /// Whether its host is the address that means "all of this machine's", at which nobody can call.
+    /// Whether the host is a wildcard address, which other machines cannot connect to.
     pub(super) fn is_unspecified(&self) -> bool {
         self.0.starts_with("https://0.0.0.0") || self.0.starts_with("https://[::]")
     }
@@ -42,7 +42,7 @@ impl FromStr for MemberUrl {
     type Err = String;
 
     /// # Errors
-    /// When the text is anything else than `https://host`, a port and an optional slash.
+    /// Unless the text is a scheme and a host, with a port and an optional slash.
     fn from_str(text: &str) -> Result<Self, String> {
         let (_, address) =
             parse_url(text, "https://").map_err(|why| format!("\"{text}\" {why}; write it as https://HOST:PORT"))?;

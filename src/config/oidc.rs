@@ -1,4 +1,4 @@
-//! Who lets users in beside their passwords.
+//! The configuration of single sign-on with OpenID Connect.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -10,11 +10,11 @@ use super::{BaseUrl, DirectoryConfig, values};
 /// The longest group name that the directory accepts.
 const MAX_NAME_BYTES: usize = 64;
 
-/// An issuer of OpenID Connect, and what its claims mean here.
+/// An identity provider, and the mapping of its claims to accounts.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Oidc {
-    /// Its url, as it writes it itself; nothing for none.
+    /// The issuer URL, exactly as the provider spells it; `None` disables OIDC.
     #[serde(default)]
     pub issuer: Option<String>,
     pub client_id: String,
@@ -22,12 +22,12 @@ pub struct Oidc {
     pub client_secret_file: Option<PathBuf>,
     #[serde(default)]
     public_url: Option<BaseUrl>,
-    /// What new accounts are called by.
+    /// The claim that names a new account.
     pub username_claim: String,
-    /// By which the issuer says who is an admin; empty for none.
+    /// The claim that grants the admin role; empty for none.
     pub admin_claim: String,
     pub admin_value: String,
-    /// By which the issuer says who is in which group; empty for none.
+    /// The claim that lists the user's groups; empty for none.
     pub groups_claim: String,
     pub signup: IssuerSignup,
     #[serde(default)]
@@ -120,24 +120,24 @@ impl Oidc {
     }
 }
 
-/// Whether whoever the issuer lets in for the first time gets an account.
+/// Whether a user's first OIDC login creates an account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum IssuerSignup {
-    /// Where the policy lets anybody sign up.
+    /// Only if the cluster policy allows open signups.
     Policy,
-    /// Always: the issuer knows who belongs here.
+    /// Always, because the identity provider controls access.
     Open,
 }
 
 impl DirectoryConfig {
-    /// Where browsers come back to from the issuer, without a slash at its end.
+    /// The base of the OIDC redirect URL, without a trailing slash.
     pub fn public_url(&self) -> String {
         as_browsers_write(&self.oidc.public_url.clone().unwrap_or_else(|| self.node.advertise()))
     }
 }
 
-/// Without the port that its scheme has anyway. The issuer compares what comes with what it was told, letter by letter.
+/// Omits the scheme's default port, because the provider requires an exact match with the registered redirect URL.
 fn as_browsers_write(url: &BaseUrl) -> String {
     let parsed = url::Url::parse(url.as_str());
     parsed.map_or_else(|_| url.to_string(), |url| url.as_str().trim_end_matches('/').to_owned())

@@ -1,4 +1,4 @@
-//! The port at which S3 is spoken.
+//! The configuration of the S3 API.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
@@ -14,7 +14,7 @@ use super::{BaseUrl, DirectoryConfig};
 pub struct S3 {
     #[serde(default)]
     pub listen: Option<SocketAddr>,
-    /// The name below which buckets have names of their own; empty for none.
+    /// The base domain for virtual-hosted-style buckets; empty for none.
     pub domain: String,
     #[serde(deserialize_with = "origins")]
     pub cors_origins: Origins,
@@ -45,17 +45,17 @@ fn endpoint(s3: SocketAddr, http: SocketAddr, advertised: &BaseUrl, tls: bool) -
     named().filter(|_| shares_host).unwrap_or_else(|| BaseUrl::of(s3, tls))
 }
 
-/// What a bucket that is made by S3 keeps of what is replaced and deleted in it.
+/// The retention of replaced and deleted objects in a bucket created through S3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum BucketRetention {
-    /// Nothing: the room comes back at once.
+    /// Nothing is retained, so the space is freed at once.
     None,
-    /// What the policy says.
+    /// The cluster policy applies.
     Inherit,
 }
 
-/// Whose pages may call from a browser.
+/// The origins that may make cross-origin requests from a browser.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origins {
     All,
@@ -63,7 +63,7 @@ pub enum Origins {
 }
 
 impl Origins {
-    /// Whether the value of an `Origin` header is one of them.
+    /// Whether the value of an `Origin` header is allowed.
     pub fn has(&self, origin: &str) -> bool {
         match self {
             Self::All => true,

@@ -1,5 +1,5 @@
-//! Where values come from, weakest first: defaults, the TOML file, environment variables, flags. Every key of every
-//! source is looked up before the sources are merged, so that a message can name the source.
+//! Configuration sources, in increasing precedence: defaults, the TOML file, environment variables, flags. The keys of
+//! each source are validated before the merge, so that an error can name the source.
 
 use std::fmt;
 use std::path::Path;
@@ -13,8 +13,8 @@ use super::ConfigError;
 use super::keys::{self, ENV_PREFIX, Key, Role, Takes};
 use ringmaster_platform::shell::quote_path;
 
-/// The variables of this process that set keys. One that is not UTF-8 is kept with replacement characters, and so
-/// fails the check of its key rather than being passed over.
+/// The environment variables that set configuration keys. Invalid UTF-8 is converted lossily, so that such a variable
+/// fails validation instead of being ignored.
 pub fn environment() -> Vec<(String, String)> {
     std::env::vars_os()
         .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
@@ -22,7 +22,7 @@ pub fn environment() -> Vec<(String, String)> {
         .collect()
 }
 
-/// The same for one of two roles in one process: without the keys that the other role alone has.
+/// Like `environment`, for a process that runs both roles: omits the keys that only the other role has.
 pub fn environment_of(role: Role) -> Vec<(String, String)> {
     let is_others = |name: &str| {
         let key = key_of(name.trim_start_matches(ENV_PREFIX));
@@ -36,7 +36,7 @@ fn key_of(variable: &str) -> String {
     variable.to_lowercase().replace("__", ".")
 }
 
-/// One key from one place.
+/// Provides one key from one source.
 struct Single {
     origin: Origin,
     key: String,
@@ -151,7 +151,7 @@ fn add(figment: Figment, role: Role, origin: Origin, key: &str, text: &str, prob
     }
 }
 
-/// Reads the text of a variable or a flag as the value that its key takes.
+/// Parses the text of a variable or flag according to its key's type.
 fn read_text(key: &Key, text: &str) -> Result<Value, String> {
     let wrong = || format!("sets `{}` to \"{text}\", which is not {}", key.name, key.takes.expected());
     match key.takes {
@@ -231,7 +231,7 @@ fn unknown(role: Role, key: &str, source: &str) -> String {
     }
 }
 
-/// The known name that is meant most likely: the right last part under another section, or the fewest edits.
+/// The known name that was most likely intended: the same key in another section, or the smallest edit distance.
 pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
     known
@@ -244,7 +244,7 @@ pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> O
         .map(|(_, _, key)| key)
 }
 
-/// Says in one line which key of which source is wrong, why, and what it takes.
+/// Formats an error as one line with the key, its source, the cause and the expected type.
 fn describe(role: Role, error: &figment::Error) -> String {
     use figment::error::Kind;
     let source = match &error.metadata {

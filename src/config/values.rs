@@ -16,13 +16,14 @@ use super::units::{parse_duration, parse_size};
 use ringmaster_domain::placement::LevelBy;
 use ringmaster_types::injected_bug::{self, InjectedBug};
 
-/// `http://host:port` or `https://host:port`, without a path, as it is advertised to others: two spellings of one place compare equal.
+/// An advertised `http://host:port` or `https://host:port`, without a path. It is normalized, so equivalent spellings
+/// compare equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(transparent)]
 pub struct BaseUrl(String);
 
 impl BaseUrl {
-    /// Without a slash at its end.
+    /// The URL without a trailing slash.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -36,7 +37,7 @@ impl BaseUrl {
         self.0.starts_with("https://")
     }
 
-    /// Whether its host is the address that means "all of this machine's", at which nobody can call.
+    /// Whether the host is a wildcard address, which clients cannot connect to.
     pub(super) fn is_unspecified(&self) -> bool {
         let host = self.0.split_once("://").map_or("", |(_, host)| host);
         host.starts_with("0.0.0.0:") || host.starts_with("[::]:")
@@ -121,7 +122,7 @@ pub(super) fn optional_size<'de, D: Deserializer<'de>>(deserializer: D) -> Resul
     size(deserializer).map(Some)
 }
 
-/// The name of a bug, or nothing.
+/// Parses the name of an injected bug. An empty string means none.
 pub(super) fn plant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<InjectedBug>, D::Error> {
     let name = String::deserialize(deserializer)?;
     if name.is_empty() {
@@ -133,7 +134,7 @@ pub(super) fn plant<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option
     name.parse().map(Some).map_err(D::Error::custom)
 }
 
-/// What file servers have equal parts of.
+/// Parses the measure by which file servers are balanced.
 pub(super) fn level_by<'de, D: Deserializer<'de>>(deserializer: D) -> Result<LevelBy, D::Error> {
     match String::deserialize(deserializer)?.as_str() {
         "files" => Ok(LevelBy::Files),
@@ -142,7 +143,7 @@ pub(super) fn level_by<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Lev
     }
 }
 
-/// Networks, and addresses that stand for themselves alone.
+/// Parses IP networks. A bare address is a network of one host.
 pub(super) fn networks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<IpNet>, D::Error> {
     let texts = Vec::<String>::deserialize(deserializer)?;
     let networks = texts.iter().map(|text| {
@@ -159,7 +160,7 @@ pub(super) fn networks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec
     networks.collect()
 }
 
-/// A path. One in a file is relative to that file; `~` is the home directory.
+/// Parses a path. A path in a configuration file is relative to that file; `~` is the home directory.
 pub(super) fn path<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PathBuf, D::Error> {
     let path = RelativePathBuf::deserialize(deserializer)?;
     if path.original().as_os_str().is_empty() {

@@ -1,18 +1,16 @@
-//! What a member has acknowledged, and what this node remembers of the others' acknowledgements.
+//! Records the other members' acknowledgements, to detect rolled-back disks.
 //!
-//! Raft rests on disks that keep what was acknowledged. A disk that goes back in time (a folder that is put back, a
-//! snapshot of a virtual machine, a volume that lies) breaks that without a word: the node votes again in a term in which
-//! it has voted, and elects a leader without entries that it had acknowledged. It cannot see that by itself, because all
-//! that it could look at went back together. The others can: each keeps, of every other member, the furthest point that
-//! it has acknowledged to it.
+//! Raft assumes that disks retain acknowledged data. A rollback (a restored folder, a snapshot of a virtual machine, a
+//! volume that ignores syncs) silently breaks this: the node may vote twice in a term, or elect a leader that lacks
+//! entries that the node had acknowledged. The node cannot detect this, because all of its data was rolled back
+//! together. Each member therefore records the highest position that every other member has acknowledged to it.
 //!
-//! Such a point is the leader or candidate that was acknowledged, and the last entry that was under it, in this order.
-//! What a node has never goes below a point that it has acknowledged: its vote only grows, and while the vote is that of
-//! one leader, nobody cuts off entries of that leader. A node that comes back with less has gone back in time, whatever
-//! part of its folder it was, and one that comes back with as much has not lost anything that it has acknowledged: a
-//! state of its disk from before the acknowledgement has a lower vote, or the same one and fewer entries.
+//! Positions are ordered by vote, then by the last entry acknowledged under that vote. A node's position never falls
+//! below one that it has acknowledged: its vote only grows, and a leader's entries are not truncated while the vote is
+//! for that leader. Any state of the disk from before an acknowledgement has a lower vote, or the same vote and fewer
+//! entries. So a node has lost acknowledged data exactly if it restarts with a lower position.
 //!
-//! A point is noted before openraft hears of the acknowledgement, so nothing is counted that is not noted.
+//! A position is recorded before openraft sees the acknowledgement, so openraft never counts an unrecorded one.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -23,14 +21,13 @@ use serde::{Deserialize, Serialize};
 use super::types::Vote;
 use ringmaster_domain::NodeId;
 
-/// A point that a member has acknowledged, or up to which it has what it needs. The order of the fields is the order of
-/// such points.
+/// A vote and log index that a member has acknowledged or stored. Positions are compared in the order of the fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Acknowledged {
     pub term: u64,
-    /// Who leads that term, or stood for it.
+    /// The leader or candidate of that term.
     pub leader: u64,
-    /// The last entry that it has of that leader's log.
+    /// The member's last entry of that leader's log.
     pub index: Option<u64>,
 }
 
@@ -49,14 +46,14 @@ impl fmt::Display for Acknowledged {
     }
 }
 
-/// The furthest point that each other member has acknowledged to this node.
+/// The highest position that each other member has acknowledged to this node.
 #[derive(Debug, Default)]
 pub(crate) struct Recollections(Mutex<Points>);
 
 #[derive(Debug, Default)]
 struct Points {
     of: BTreeMap<NodeId, Acknowledged>,
-    /// Something is new since they were written down.
+    /// A position has changed since the last save.
     changed: bool,
 }
 
@@ -77,7 +74,7 @@ impl Recollections {
         self.0.lock().of.get(&member).copied()
     }
 
-    /// All of them, where they are to be written down.
+    /// Returns all positions if any has changed since the last call.
     pub(crate) fn unwritten(&self) -> Option<BTreeMap<NodeId, Acknowledged>> {
         let mut points = self.0.lock();
         std::mem::take(&mut points.changed).then(|| points.of.clone())
@@ -96,7 +93,7 @@ mod tests {
         recollections.note(node, point(3, 1, Some(9)));
         recollections.note(node, point(3, 1, Some(7)));
         assert_eq!(recollections.of(node), Some(point(3, 1, Some(9))));
-        // A later leader may have cut off what the one before had.
+        // A later leader may have truncated the entries of its predecessor.
         recollections.note(node, point(4, 3, None));
         assert_eq!(recollections.of(node), Some(point(4, 3, None)));
         assert!(point(4, 3, None) < point(4, 3, Some(0)) && point(3, 1, Some(9)) < point(4, 3, None));

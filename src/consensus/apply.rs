@@ -1,12 +1,12 @@
 //! openraft's state machine: batches of committed entries, and the taking and installing of snapshots.
 //!
-//! One batch is one write to RocksDB, with the mark of the last entry in it, and the answers go out after that write.
-//! The write is not synced: what a power failure takes is applied again from the Raft log, which is only purged up to a
-//! snapshot, and a snapshot is synced.
+//! Each batch is one RocksDB write, which includes the id of the last entry; responses are sent afterwards. The write
+//! is not synced. After a power failure the entries are replayed from the Raft log, which is purged only up to a synced
+//! snapshot.
 //!
-//! What needs the disk is applied on threads for blocking work. A compaction stall then delays answers; it does not delay a
-//! heartbeat. A snapshot is taken on another one of them, beside the batches that go on: it is of a moment between two of
-//! them, and says itself of which.
+//! Entries that need the disk are applied on blocking threads, so a compaction stall delays responses but not
+//! heartbeats. A snapshot is taken on another blocking thread while batches continue. It captures the state between two
+//! batches, and contains its own log position.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -47,7 +47,7 @@ pub(crate) struct StateMachine {
     pub snapshots: Arc<Snapshots>,
     pub max_batch_entries: usize,
     pub max_batch_bytes: usize,
-    /// A lone entry of no more bytes is applied on Raft's own thread, as far as it needs no disk.
+    /// A single entry of up to this size is applied on Raft's own thread, unless it needs the disk.
     pub apply_here_bytes: usize,
     pub backoff: Backoff,
     pub deferral: Deferral,
@@ -57,16 +57,17 @@ pub(crate) struct StateMachine {
     pub tasks: Tasks,
 }
 
-/// An attempt on Raft's thread that needs the disk after all is work done twice. After such ones fewer are made, exponentially.
+/// Exponential backoff for applying entries on Raft's thread. An attempt that turns out to need the disk is wasted
+/// work.
 #[derive(Default)]
 pub(crate) struct Backoff {
-    /// Entries for which none is made after the next failure, and from now on.
+    /// How many attempts to skip after the next failure.
     next: u8,
     left: u8,
 }
 
 impl Backoff {
-    /// Eyeballed: then less than 2 % of the work is wasted.
+    /// An estimate that keeps the wasted work below 2 %.
     const MOST: u8 = 63;
 
     fn attempt<T>(&mut self, work: impl FnOnce() -> Option<T>) -> Option<T> {
@@ -135,8 +136,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let snapshots = Arc::clone(&self.snapshots);
         let mark = AppliedRecord::new(meta.last_log_id.as_ref(), &meta.last_membership);
         let work = move || -> anyhow::Result<()> {
-            // Opened before it is kept: a damaged one must not be what the next start begins with. After a crash in between
-            // the state is newer than the snapshot, as it is most of the time.
+            // Open the snapshot before retaining it, so that the next start never finds a damaged one. A crash in
+            // between leaves a state that is newer than the snapshot, which is normal.
             store.install(&snapshot.database(), &mark, snapshot.sender(), &*machine)?;
             RarePath::SnapshotInstalled.reached();
             snapshots.adopt(&snapshot, &mark)?;
@@ -152,7 +153,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 }
 
 impl Drop for StateMachine {
-    /// openraft does not notice a panic of the task that owns this; the node would stand still in silence.
+    /// openraft does not notice a panic of the state machine's task, so the node would silently hang.
     fn drop(&mut self) {
         self.store.db().set_running_check(None);
         if std::thread::panicking() {
@@ -214,8 +215,9 @@ impl StateMachine {
         Ok(())
     }
 
-    /// A small entry is applied here where all that it needs is in memory: to have another thread do it, and to be woken when it
-    /// is done, takes as long again. Several at a time come to followers, where nobody waits for them and the next append would.
+    /// Applies a single small entry inline if its rows are in memory, because switching threads would double the time.
+    /// Larger batches arrive on followers, where no client waits for them and applying inline would delay the next
+    /// append.
     async fn apply_step(&mut self, batch: &mut Vec<Entry>) -> io::Result<Result<(Step, Arc<StateDb>), Fault>> {
         let here = || apply_step(&self.store, &*self.machine, &self.commits, batch, Pace::AtOnce).ok();
         if let [entry] = &batch[..]
@@ -245,7 +247,7 @@ impl StateMachine {
         let _ = is_pinned.await;
     }
 
-    /// As many entries as one write holds, and who waits for their answers. Empty at the end of the stream.
+    /// Collects the entries for one write, and their responders. The batch is empty at the end of the stream.
     async fn next_batch<S>(&self, entries: &mut S) -> io::Result<Answered>
     where
         S: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + OptionalSend,
@@ -260,7 +262,7 @@ impl StateMachine {
         Ok((batch, responders))
     }
 
-    /// A fault while applying stops the node: going on would part it from the others.
+    /// Stops the node after a fault in apply, because continuing would make it diverge from the other nodes.
     fn fatal(&self, fault: &Fault) -> io::Error {
         let text = fault.to_string();
         let message = damage::with_remedy(&*text);
@@ -282,24 +284,23 @@ async fn blocking<T: Send + 'static>(tasks: &Tasks, work: impl FnOnce() -> T + S
     tasks.blocking(work).await.map_err(|ended| io::Error::other(format!("the state machine failed: {ended}")))
 }
 
-/// Has the process end, and gives the error to hand to openraft, which stops on it.
+/// Stops the process, and returns the error that makes openraft stop.
 fn failed(stopper: &Stopper, error: &anyhow::Error) -> io::Error {
     let message = damage::with_remedy(format!("{error:#}"));
     stopper.stop(message.clone());
     io::Error::other(message)
 }
 
-/// Of its proposals.
 fn size(entry: &Entry) -> usize {
     if let EntryPayload::Normal(proposals) = &entry.payload { proposals.0.len() } else { 0 }
 }
 
 /// The entries that one write has applied.
 pub(crate) struct Step {
-    /// The answers of each of them.
+    /// The responses of each entry.
     pub answers: Vec<Vec<Blob>>,
     applied: Applied,
-    /// The index of the last one, if it asks for a full check.
+    /// The index of the last entry, if it requests a full check.
     check: Option<u64>,
 }
 
@@ -323,7 +324,7 @@ fn apply_step(
     if step.check.is_some() {
         db.set_running_check(step.check);
     }
-    // Counted before those who wait for it are woken.
+    // Update the counter before waking the waiters.
     commits.fetch_add(step.answers.iter().map(Vec::len).sum::<usize>() as u64, Ordering::Relaxed);
     store.set_applied(step.applied);
     report_change(&db, || batch[..step.answers.len()].iter().map(observed).collect());

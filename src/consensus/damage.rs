@@ -9,7 +9,7 @@ use anyhow::Context;
 use super::{files, fragments};
 use ringmaster_platform::fs;
 
-/// The prefix of folders that hold what was moved aside. Nothing reads or deletes them.
+/// The prefix of the folders that damaged files are moved to. Nothing reads or deletes them.
 pub(crate) const ASIDE: &str = "damaged-";
 
 /// The file in a database's folder that names its manifest and the manifest's size at the last open.
@@ -88,9 +88,9 @@ pub(crate) fn record_manifest(dir: &Path) {
 /// tables at an earlier point than others, and deletes the table files that the lost records named.
 ///
 /// # Errors
-/// [`Damaged`], if it has; the cause, if the file `CURRENT` cannot be read.
+/// [`DamagedStoreError`] if records are lost, or an I/O error if the file `CURRENT` cannot be read.
 pub(crate) fn check_manifest(dir: &Path) -> anyhow::Result<()> {
-    // RocksDB takes some errors for a missing file, and would replace it by that of a new database.
+    // RocksDB mistakes some read errors for a missing `CURRENT`, and would then create a new database.
     if let Err(error) = fs::read(dir.join("CURRENT"))
         && error.kind() != std::io::ErrorKind::NotFound
     {
@@ -115,7 +115,7 @@ pub(crate) fn check_manifest(dir: &Path) -> anyhow::Result<()> {
 /// Checks that RocksDB will not silently drop records of the write-ahead logs in `dir`, which need not exist yet.
 ///
 /// # Errors
-/// [`Damaged`], if it would; the cause, if a log cannot be read.
+/// [`DamagedStoreError`] if records would be dropped, or an I/O error if a log cannot be read.
 pub(crate) fn check_write_ahead_logs(dir: &Path) -> anyhow::Result<()> {
     let names = if fs::exists(dir) { files::list_names(dir)? } else { Vec::new() };
     names.iter().filter(|name| name.ends_with(".log")).try_for_each(|name| check_headers(dir, name))
@@ -161,7 +161,7 @@ pub(crate) fn explain(store: &str, dir: &Path, node: u64, what: &str) -> String 
     )
 }
 
-/// Adds what to do about a failure, where it is the disk's. The text is looked at because it is all that RocksDB gives.
+/// Appends advice to the message of a disk failure. It matches on the text, because RocksDB reports nothing else.
 pub(crate) fn with_remedy(failure: impl Into<String>) -> String {
     let failure = failure.into();
     let says = |words: &[&str]| words.iter().any(|word| failure.contains(word));

@@ -1,19 +1,20 @@
-//! A snapshot waits while another one is on its way to a node.
+//! Defers new snapshots while a snapshot is being sent.
 //!
-//! With a new snapshot the log may go up to it, where its room is used up (`log/length.rs`). A node that is still being sent the
-//! old one would then lack entries that nobody has any more, and be sent the new one, and so on: under load a node with a large
-//! index would never catch up. And a transfer that breaks off can only go on where it was while its sender still has that snapshot.
+//! A new snapshot allows the log to be purged up to it (`log/retention.rs`). A node that is still receiving the old
+//! snapshot would then need the new one too, so with a large index under load it would never catch up. Also, an
+//! interrupted transfer can resume only while the sender still has that snapshot.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::transport::Sending;
 
-/// By how much the log may grow meanwhile. Eyeballed: four times what usually is between two snapshots. It is as much as the
-/// snapshot has where that is more, since whoever takes in less than is written never catches up, as long as the disk has room.
+/// How many bytes the log may grow during a deferral: an estimated four times the usual growth between snapshots. A
+/// larger snapshot raises the limit to its own size, if the disk has space. A node that receives more slowly than the
+/// log grows can never catch up anyway.
 const MOST_BYTES: u64 = 1 << 30;
 
-/// Whether a snapshot has to wait.
+/// Decides whether a new snapshot must wait.
 #[derive(Debug, Default)]
 pub(crate) struct Deferral {
     sending: Sending,
@@ -39,7 +40,7 @@ impl Deferral {
         if appended - *self.since.get_or_insert(appended) < most {
             return true;
         }
-        // One is let through, and the next ones wait for whoever begins with that.
+        // Allow one snapshot. Later ones are deferred again for transfers of this one.
         self.since = Some(appended);
         false
     }
@@ -70,7 +71,7 @@ mod tests {
         sending.begin(NodeId(2), 9, 10);
         assert!(defers_after(0), "the next one waits again");
         sending.end(NodeId(2), true);
-        // Its receiver follows for as long again.
+        // The receiver gets the duration of the transfer again to catch up.
         let ended = Instant::now();
         while defers_after(0) {
             assert!(ended.elapsed() < Duration::from_secs(60), "it has arrived");

@@ -1,4 +1,4 @@
-//! What the parts of a node share: its clock, its runtimes, and its connections to the other nodes.
+//! The resources that the parts of a node share.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use super::tasks::Tasks;
 use super::transport::{KnownCluster, Peers};
 use ringmaster_platform::clock::SharedClock;
 
-/// The world around one node. Cheap to clone.
+/// A node's clock, runtimes and connections to other nodes. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Environment {
     pub clock: SharedClock,

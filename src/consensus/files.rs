@@ -1,4 +1,4 @@
-//! Files and directories that survive a power failure as they were left.
+//! File and directory operations that survive a power failure.
 
 use std::io;
 use std::path::Path;
@@ -30,7 +30,7 @@ fn sync_parent(path: &Path) -> anyhow::Result<()> {
     }
 }
 
-/// Writes a file so that after a crash it is there as a whole or as it was before.
+/// Writes a file so that a crash leaves either the old or the complete new content.
 #[track_caller]
 pub(crate) fn write_atomically(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> anyhow::Result<()> {
     let (temporary, failed) = (path.with_extension("new"), || format!("cannot write {}", path.display()));
@@ -41,7 +41,7 @@ pub(crate) fn write_atomically(path: &Path, write: impl FnOnce(&mut File) -> io:
     sync_parent(path)
 }
 
-/// Removes a directory with all that is in it; one that is not there is no error.
+/// Removes a directory recursively. A missing directory is not an error.
 pub(crate) fn remove_dir(dir: &Path) -> anyhow::Result<()> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -51,7 +51,7 @@ pub(crate) fn remove_dir(dir: &Path) -> anyhow::Result<()> {
     }
 }
 
-/// The names in a directory, in order. Those that are not UTF-8 are none of ours and are left out.
+/// Returns the sorted names in a directory. Names that are not UTF-8 are skipped, because this program creates none.
 pub(crate) fn list_names(dir: &Path) -> anyhow::Result<Vec<String>> {
     let list = || -> io::Result<Vec<String>> {
         let mut names = Vec::new();
@@ -70,7 +70,7 @@ pub(crate) fn clone_database(source: &Path, target: &Path) -> anyhow::Result<()>
     make_dir(target)?;
     for name in list_names(source)? {
         let (from, to) = (source.join(&name), target.join(&name));
-        // Links need one file system, which tests and odd mounts may not give.
+        // Hard links fail across file systems, which tests and unusual mounts may involve.
         let linked = name.ends_with(".sst") && fs::hard_link(&from, &to).is_ok();
         if !linked {
             fs::copy(&from, &to)

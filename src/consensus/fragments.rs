@@ -13,7 +13,7 @@ pub(crate) const HEADER: usize = 7;
 /// The header of a fragment.
 pub(crate) struct Header {
     checksum: u32,
-    /// Of the whole fragment, in bytes.
+    /// The length of the fragment in bytes, including this header.
     pub length: usize,
     pub kind: u8,
 }

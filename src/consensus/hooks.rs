@@ -43,7 +43,7 @@ ringmaster_types::simulated_bugs! {
         NoPurgeSync = "no_purge_sync",
         /// The first log of a recovered cluster is not synced.
         NoRecoveredLogSync = "no_recovered_log_sync",
-        /// A node takes part although it has less than it has acknowledged.
+        /// A node participates although its disk was rolled back.
         NoRollbackCheck = "no_rollback_check",
         /// A state opens although writes are missing from its history.
         NoContinuityCheck = "no_continuity_check",

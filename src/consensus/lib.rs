@@ -1,8 +1,8 @@
 //! Raft replication of the state machine: the log and the state in RocksDB, snapshots, the transport between directory
 //! nodes, and cluster formation.
 //!
-//! This is the only crate that knows openraft. It knows nothing about users or file servers. Start with [`Handle`], the
-//! interface to the layers above; `NOTES.md` beside this file explains the design.
+//! This is the only crate that knows openraft. It knows nothing about users or file servers. Start with
+//! [`ConsensusHandle`], the interface to the layers above; `NOTES.md` beside this file explains the design.
 
 #![cfg_attr(test, allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "tests use real threads"))]
 

@@ -1,23 +1,22 @@
-//! Changes of who takes part, in the words of the floors above and of the wire.
+//! The types of membership changes, for the layers above and for the wire.
 
 use serde::{Deserialize, Serialize};
 
 use super::options::Member;
 use ringmaster_domain::NodeId;
 
-/// What an operator asks of the cluster. Repeating one is harmless, and goes on where the last attempt ended.
+/// A requested change. Repeating it is safe, and resumes the previous attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembershipChange {
-    /// Takes in a node that waits for it with an empty disk: first as a learner, as a voter once it has caught up.
+    /// Adds a waiting node with an empty disk: first as a learner, and as a voter once it has caught up.
     Add { node: u64, url: String, peer: String },
-    /// Lets a node go for good. `force` goes without the majority of reachable voters that would be left.
+    /// Removes a node permanently. With `force`, the remaining voters need not have a reachable quorum.
     Remove { node: u64, force: bool },
-    /// Has the cluster know a member at other addresses, which its own configuration has. A node that has moved asks for it
-    /// by itself.
+    /// Changes a member's addresses to those in its configuration. A node that has moved requests this automatically.
     SetAddress { node: u64, url: String, peer: String },
-    /// Hands leadership to a voter, to the most caught-up one where none is named.
+    /// Transfers leadership to a voter, by default the most caught-up one.
     Transfer { to: Option<u64> },
-    /// Has all members promise to understand a schema, then has the cluster rise to it. The leader asks for it by itself.
+    /// Upgrades the schema after all members have promised to support it. The leader requests this automatically.
     Rise { schema: u64 },
     /// Like `Add`, but a node that would be the second voter stays a learner until a third one arrives. Two voters fail
     /// when either does, so they are less available than one.
@@ -46,44 +45,44 @@ impl std::fmt::Display for MembershipChange {
     }
 }
 
-/// How far a change has come.
+/// The progress of a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MembershipProgress {
-    /// The node that it is about; for a hand-over, the new leader.
+    /// The affected node; for a transfer, the new leader.
     pub node: u64,
     pub stage: Stage,
-    /// Entries of the leader's log that a learner does not have yet. Nothing before it has answered.
+    /// The number of log entries that a learner lacks. `None` until it has responded.
     pub lag: Option<u64>,
-    /// Bytes of a snapshot on the way to it: sent, and all.
+    /// The sent and total bytes of a snapshot that the learner is receiving.
     pub snapshot: Option<(u64, u64)>,
 }
 
 /// The stages of a change, in their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
-    /// The new node is asked who it is, and told the cluster.
+    /// The leader checks the new node and sends it the cluster id.
     Greeting,
-    /// It has no vote yet and is sent what it lacks.
+    /// The node is a learner and is receiving the log or a snapshot.
     CatchingUp,
-    /// Its vote is on its way through the log.
+    /// The node's promotion to voter is being committed.
     Promoting,
-    /// Done: it votes.
+    /// Done: the node is a voter.
     Voter,
     Removing,
-    /// Done: it is gone for good.
+    /// Done: the node is permanently removed.
     Removed,
-    /// It is asked at its new address.
+    /// The leader verifies the node at its new address.
     Moving,
-    /// Done: the cluster knows its new address.
+    /// Done: the membership has the new address.
     Moved,
     HandingOver,
-    /// Done: it leads.
+    /// Done: the node is the leader.
     Leads,
     /// All members are asked to promise that they understand the next schema.
     Rising,
-    /// Done: the cluster uses it.
+    /// Done: the cluster uses the new schema.
     Risen,
-    /// Done: it replicates the log, and votes once there is a third node.
+    /// Done: the node replicates the log, and votes once there is a third node.
     Learner,
 }
 
@@ -100,13 +99,13 @@ impl MembershipProgress {
     }
 }
 
-/// Why a change does not go on.
+/// The failure of a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
     /// Ask again later.
     #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
-    /// As things stand, it cannot be. The sentence says what to do.
+    /// The change is not possible in the current state. The message says what to do.
     #[error("{0}")]
     Refused(String),
     /// Another change runs.
@@ -114,19 +113,19 @@ pub enum MembershipError {
     Busy(String),
     #[error("this node is stopping: {0}")]
     Stopped(String),
-    /// It may be made yet. To ask for it again is harmless, and tells.
+    /// The change may still take effect. Repeating the request is safe, and reveals the outcome.
     #[error("the change may or may not have been made: {0}")]
     Unknown(String),
 }
 
-/// Why a change does not go on.
+/// The failure of one attempt at a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Obstacle {
-    /// The next leader goes on with it.
+    /// The change can be retried at the next leader.
     NotLeader(String),
     Refused(String),
     Busy(String),
-    /// It is in the log of a leader that leads no more, or waits for a majority.
+    /// The change is in the log of a former leader, or is waiting for a quorum.
     Unknown(String),
 }
 
@@ -138,5 +137,5 @@ impl std::fmt::Display for Obstacle {
     }
 }
 
-/// What one attempt at the leader comes to, also on the wire.
+/// The result of one attempt at the leader. Also sent on the wire.
 pub(crate) type Attempt = Result<MembershipProgress, Obstacle>;

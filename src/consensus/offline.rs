@@ -1,4 +1,4 @@
-//! Looking into the data directory of a node that does not run.
+//! Inspects the data directory of a stopped node.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use ringmaster_domain::check;
 use ringmaster_domain::check::Violation;
 use ringmaster_platform::fs;
 
-/// What a directory node's data holds.
+/// A summary of a directory node's stored state.
 #[derive(Clone, Debug)]
 pub struct Inspection {
     /// The last log entry that its state has applied.
@@ -18,22 +18,22 @@ pub struct Inspection {
     /// SHA-256 over all rows of the state machine: equal on all nodes at one applied index.
     pub state_sha256: String,
     pub rows: u64,
-    /// What `domain::check` finds; empty where all is well.
+    /// The broken invariants that `domain::check` finds.
     pub violations: Vec<Violation>,
 }
 
 /// Reads the whole state in a directory node's data directory, and changes nothing in it.
 ///
-/// The state is as its database has it: what the log holds beyond that is applied when the node starts.
+/// Log entries that the state has not applied yet are ignored.
 ///
 /// # Errors
-/// When it is no such directory, its node runs, or it cannot be read.
+/// When it is not a directory node's data directory, the node is running, or the state cannot be read.
 pub fn inspect(data_dir: &Path) -> anyhow::Result<Inspection> {
     let state = data_dir.join("state");
     if !fs::is_dir(&state) {
         bail!("{} is not the data directory of a directory node: it contains no state", data_dir.display());
     }
-    // Held to the end: a node that started meanwhile would write beneath us.
+    // Hold the lock until the end, so that no node starts and changes the state.
     let _lock = DataDir::take(data_dir)?;
     let db = StateStore::look(&ringmaster_rocks::Shared::new(), &state)?;
     let view = db.view_once();

@@ -1,4 +1,4 @@
-//! What a node is started with.
+//! The configuration of consensus.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,15 +15,15 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_trust::Credentials;
 use ringmaster_types::simulation::tuned;
 
-/// What a directory node's consensus is started with.
+/// The options for starting consensus on a directory node.
 #[derive(Debug)]
 pub struct Options {
     pub node_id: NodeId,
-    /// Made if it is not there. One process at a time may use it.
+    /// Created if missing. Only one process may use it at a time.
     pub data_dir: PathBuf,
     /// Already bound, so that a port in use is reported before anything is touched on the disk.
     pub peer_listener: std::net::TcpListener,
-    /// Where users reach this node, as others are told it.
+    /// The advertised URL at which users reach this node.
     pub url: String,
     /// Where other directory nodes reach this node.
     pub peer_url: String,
@@ -32,17 +32,17 @@ pub struct Options {
     pub members: Vec<Member>,
     /// Wait to be added to a running cluster rather than form one.
     pub join: bool,
-    /// What this node shows to others, and whom it believes.
+    /// This node's certificate and trusted CAs.
     pub credentials: Credentials,
-    /// Who answers members that call what is no call between directory nodes.
+    /// Handles requests at the peer port other than calls between directory nodes.
     pub others: Option<Arc<dyn MemberCalls>>,
-    /// The policy of a cluster that forms now; a formed one has its own.
+    /// The initial policy of a new cluster. An existing cluster ignores it.
     pub policy: Policy,
     pub clock: SharedClock,
     pub tuning: Tuning,
 }
 
-/// [`Options`] with a listener that may be simulated.
+/// [`ConsensusOptions`] with a listener that may be simulated.
 #[derive(Debug)]
 pub struct Setup {
     pub node_id: NodeId,
@@ -80,7 +80,7 @@ impl Options {
     }
 }
 
-/// What of the options stays of interest while the node runs.
+/// The options that a running node still needs.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     pub node_id: NodeId,
@@ -92,7 +92,7 @@ pub(crate) struct Settings {
     pub tuning: Tuning,
 }
 
-/// One of the first members of a cluster.
+/// The id and addresses of a directory node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     pub id: NodeId,
@@ -101,7 +101,7 @@ pub struct Member {
     pub peer: String,
 }
 
-/// Numbers that tests turn and operators do not.
+/// The timeouts and size limits of consensus.
 #[derive(Clone, Debug)]
 pub struct Tuning {
     pub heartbeat: Duration,
@@ -112,27 +112,29 @@ pub struct Tuning {
     /// The most bytes of entries that one write batch of the state machine, or one append to a follower, holds. One
     /// entry is always taken, whatever its size.
     pub max_batch_bytes: usize,
-    /// What needs no disk is applied where openraft asks for it, and by no other thread, if it is a lone entry of no more bytes.
+    /// A single entry of up to this size is applied on Raft's own thread, unless it needs the disk.
     pub apply_here_bytes: usize,
-    /// A snapshot is taken after this many proposals, looked at once a second, or entries.
+    /// A snapshot is taken after this many entries or proposals. Proposals are counted once a second.
     pub snapshot_after: u64,
-    /// Or after this many bytes of them, whichever comes first, so that a log of large entries stays short, too.
+    /// A snapshot is also taken after this many bytes of entries, so that a log of large entries stays short.
     pub snapshot_after_bytes: u64,
-    /// What of the log stays though a snapshot covers it, for nodes that were away. Nothing where the disk is nearly full.
+    /// How much of the log is retained behind a snapshot, for nodes that were away. Nothing is retained on a nearly
+    /// full disk.
     pub keep_log: KeepLog,
     /// How many bytes of a snapshot's file go in one request.
     pub snapshot_chunk_bytes: usize,
-    /// How long a proposal tries before its outcome is given up as unknown.
+    /// How long a proposal is retried before its outcome is reported as unknown.
     pub propose_deadline: Duration,
-    /// How long a linearizable read tries before it answers that there is no leader.
+    /// How long a linearizable read is retried before it fails.
     pub read_deadline: Duration,
-    /// A leader whose syncs of the log take longer than this hands over, see `handle/step_down.rs`.
+    /// A leader whose log syncs take longer than this transfers leadership; see `handle/step_down.rs`.
     pub slow_sync: Duration,
-    /// Bytes of the data directory's disk that are to stay free, see `handle/room.rs`. Where nobody says, a part of it.
+    /// Bytes that must stay free on the data directory's disk; see `handle/free_space.rs`. The default is a fraction of
+    /// the disk.
     pub disk_reserve: Option<u64>,
     /// Bytes of the block cache that the log and the state share.
     pub cache_bytes: u64,
-    /// Who is let in at the peer listener.
+    /// Limits the connections of the peer listener.
     pub gate: Gate,
     /// A test switch: every sync of the log takes this much longer.
     pub sync_delay: Option<Duration>,
@@ -153,7 +155,7 @@ impl Default for Tuning {
             snapshot_chunk_bytes: 1 << 20,
             propose_deadline: Duration::from_secs(6),
             read_deadline: Duration::from_secs(3),
-            // Eyeballed: a sound disk takes milliseconds, a busy one tens of them.
+            // An estimate: a healthy disk takes milliseconds, and a busy one tens of milliseconds.
             slow_sync: Duration::from_millis(tuned("slow sync", 200, 10..=60)),
             disk_reserve: None,
             cache_bytes: ringmaster_rocks::DEFAULT_CACHE_BYTES as u64,

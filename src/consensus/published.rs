@@ -1,4 +1,4 @@
-//! A value that one task publishes and that others look at or wait on.
+//! A value that one task publishes and other tasks read or wait on.
 //!
 //! Unlike tokio's `watch`, it hands out the value without holding a lock, and wakes waiters in the order of their arrival.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
-/// The value, and those who wait for it to change.
+/// A shared value whose changes can be awaited.
 #[derive(Debug, Default)]
 pub(crate) struct Published<T> {
     value: Mutex<Arc<T>>,
@@ -19,12 +19,12 @@ impl<T: PartialEq> Published<T> {
         Self { value: Mutex::new(Arc::new(value)), news: Notify::new() }
     }
 
-    /// The value of now.
+    /// Returns the current value.
     pub(crate) fn get(&self) -> Arc<T> {
         Arc::clone(&self.lock())
     }
 
-    /// Puts another value in place. Nobody is woken for the same one.
+    /// Replaces the value, and wakes the waiters if it has changed.
     pub(crate) fn publish(&self, value: T) {
         let changed = {
             let mut current = self.lock();
@@ -39,12 +39,11 @@ impl<T: PartialEq> Published<T> {
         }
     }
 
-    /// Returns what `pick` finds in the value, now or after a change. Values that come and go between two looks may be
-    /// missed.
+    /// Waits until `pick` returns a result for the current value. Short-lived values may be missed.
     pub(crate) async fn wait_for<R>(&self, mut pick: impl FnMut(&T) -> Option<R>) -> R {
         let mut news = std::pin::pin!(self.news.notified());
         loop {
-            // Registered before the look, so that no change falls between the two.
+            // Register before checking, so that no change is missed.
             news.as_mut().enable();
             if let Some(found) = pick(&self.get()) {
                 return found;
@@ -54,7 +53,7 @@ impl<T: PartialEq> Published<T> {
         }
     }
 
-    /// Returns when the value is another one than `seen`.
+    /// Returns when the value differs from `seen`.
     pub(crate) async fn changed_from(&self, seen: &T) {
         self.wait_for(|value| (value != seen).then_some(())).await;
     }

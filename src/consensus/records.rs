@@ -1,11 +1,11 @@
-//! What consensus keeps on disk, as tagged records in a versioned envelope.
+//! The on-disk format of consensus: tagged records in a versioned envelope.
 //!
 //! The records are our own rather than openraft's types: those change between versions, and a log written today must be
 //! readable by the version of next year.
 //!
-//! An envelope is one byte of version, four bytes of CRC-32C over key and record, and the record. RocksDB has checksums
-//! of its own for its blocks and its write-ahead log; this one also covers what lies between: memory, the block cache,
-//! and a record filed under the wrong key.
+//! An envelope is one byte of version, four bytes of CRC-32C over key and record, and the record. RocksDB checksums its
+//! blocks and write-ahead log; this checksum also detects errors in memory or the block cache, and a record under the
+//! wrong key.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ use ringmaster_types::record::{self, Message, Writer};
 const VERSION: u8 = 1;
 const HEADER: usize = 5;
 
-/// Why stored bytes are no record.
+/// The reason why stored bytes cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecordError {
     #[error("the record is damaged: its checksum does not match")]
@@ -45,7 +45,7 @@ pub(crate) fn open<M: Message>(key: &[u8], bytes: &[u8]) -> Result<M, RecordErro
     let (Some(&version), Some(crc), Some(body)) = (bytes.first(), bytes.get(1..HEADER), bytes.get(HEADER..)) else {
         return Err(RecordError::Malformed(format!("it has only {} bytes", bytes.len())));
     };
-    // The version is read before the checksum, whose reach a later version may change.
+    // Check the version first, because a later version may checksum different bytes.
     if version != VERSION {
         return Err(RecordError::Version(version));
     }
@@ -122,7 +122,7 @@ record! {
 }
 
 record! {
-    /// The mark that the state machine and its snapshots carry.
+    /// The last applied entry and membership of a state or snapshot, also called its applied mark.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub(crate) struct AppliedRecord as "applied mark" {
         pub last: Option<LogIdRecord> = 1,
@@ -132,7 +132,7 @@ record! {
 }
 
 record! {
-    /// What other members have acknowledged to this one.
+    /// The positions that other members have acknowledged to this node.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub(crate) struct RecollectionsRecord as "recollections" {
         pub of: Vec<AcknowledgedRecord> = 1,
@@ -224,7 +224,7 @@ impl TryFrom<&MembershipRecord> for Membership {
 
     fn try_from(record: &MembershipRecord) -> Result<Self, RecordError> {
         if record.configs.is_empty() {
-            // What openraft has before the first membership entry.
+            // openraft uses an empty membership before the first membership entry.
             return Ok(Self::default());
         }
         let configs: Vec<BTreeSet<u64>> =
@@ -331,7 +331,7 @@ mod tests {
         let applied = AppliedRecord::new(Some(&entry().log_id), &StoredMembership::default());
         let valid = [sealed[HEADER..].to_vec(), seal(&key, &applied)[HEADER..].to_vec()];
         try_bytes(&valid, |bytes| {
-            // The checksum is right, so that more than that is tried.
+            // Use a valid checksum, so that the decoder is reached.
             let crc = checksum(&key, bytes).to_be_bytes();
             let stored = [&[VERSION][..], &crc, bytes].concat();
             if let Ok(read) = open::<EntryRecord>(&key, &stored) {

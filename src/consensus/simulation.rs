@@ -1,7 +1,7 @@
 //! The simulator's access to consensus: its hooks, a node's local state, and ways to damage that state.
 //!
-//! A simulated node starts with [`Handle::start_on`]. [`recovery`](crate::recovery) and [`inspect`](crate::inspect) need no
-//! variant here: within a simulated process they use its disk.
+//! A simulated node starts with [`ConsensusHandle::start_on`]. [`recovery`](crate::recovery) and
+//! [`inspect`](crate::inspect) need no variant here: within a simulated process they use its disk.
 
 use super::Handle;
 pub use super::hooks::{Bug, RarePath};

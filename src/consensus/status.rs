@@ -1,4 +1,4 @@
-//! What the floors above see of a node: its status, its counters, its errors.
+//! The status, metrics and errors that consensus exposes to the layers above.
 
 use std::time::Duration;
 
@@ -8,29 +8,29 @@ use serde::{Deserialize, Serialize};
 
 use ringmaster_domain::{ClusterId, Fault, NodeId, Schema};
 
-/// Calls between directory nodes that the floor above makes and answers; the peer transport carries them.
+/// Handles the upper layer's own calls between directory nodes, which the peer transport carries.
 pub trait PeerService: Send + Sync + 'static {
-    /// Answers a call of another node. An `Err` reaches the caller as [`AskError::Refused`].
+    /// Handles a call from another node. An `Err` reaches the caller as [`PeerRequestError::Refused`].
     fn serve(&self, from: NodeId, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>>;
 }
 
-/// What a node takes part as.
+/// A node's role in Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Leader,
     Follower,
-    /// Has the data, has no vote. So is a node that has not joined a cluster yet.
+    /// Replicates the log without voting. Also the role of a node that has not joined a cluster yet.
     Learner,
 }
 
-/// What is left on a disk, beside what is to stay free.
+/// A disk's free space, relative to its reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Room {
     #[default]
     Ample,
-    /// Less than twice its floor.
+    /// Less than twice the reserve.
     Low,
-    /// Less than its floor. While most voters' disks are so, only what frees room is taken.
+    /// Less than the reserve. While this holds for most voters, only commands that free space are accepted.
     Full,
 }
 
@@ -38,13 +38,13 @@ pub enum Room {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     pub node_id: NodeId,
-    /// Nothing until the cluster has formed.
+    /// `None` until the cluster has formed.
     pub cluster_id: Option<ClusterId>,
     pub cluster_name: String,
     pub term: u64,
-    /// Which forms of stored data the cluster uses, as far as this node has applied the log.
+    /// The cluster's index format, as far as this node has applied the log.
     pub schema: Schema,
-    /// Nothing while no leader is known, or while this node leads but has heard of no majority for a while.
+    /// `None` while no leader is known, or while this node leads but has lost its quorum.
     pub leader: Option<NodeId>,
     pub role: Role,
     /// This node has applied what was committed before it was started, is not far behind now, and knows a leader.
@@ -53,39 +53,39 @@ pub struct Status {
     pub applied_index: Option<u64>,
     /// Entries that are committed and that this node has not applied.
     pub lag: u64,
-    /// The disks of most voters are below their floors: the leader refuses what does not free room.
+    /// Too few voters have free space above their reserve, so the leader accepts only commands that free space.
     pub full: bool,
-    /// This node among them, in the order of their ids.
+    /// All members including this node, ordered by id.
     pub members: Vec<MemberStatus>,
-    /// What this node waits for, while it waits: for people to read.
+    /// A message that says what this node is waiting for, if anything.
     pub waiting_for: Option<String>,
-    /// While there is no leader because the disks are too slow for the election timeouts: the cause and the fix, for people.
+    /// The cause and the fix, if there is no leader because the disks are too slow for the election timeouts.
     pub slow_disks: Option<String>,
 }
 
-/// A member as the node that is asked knows it.
+/// A member's status, as this node knows it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
     pub id: NodeId,
     pub url: String,
     pub peer: String,
     pub voter: bool,
-    /// It answered this node within the last few seconds.
+    /// The member has responded to this node within the last few seconds.
     pub reachable: bool,
-    /// How long ago it last answered this node. Nothing where it never has; zero for this node itself.
+    /// The time since the member last responded. `None` if it never has; zero for this node itself.
     pub silent: Option<Duration>,
     pub last_log_index: Option<u64>,
     pub applied_index: Option<u64>,
-    /// What it has not applied of what is committed, as far as this node knows of either.
+    /// The number of committed entries that the member has not applied, as far as this node knows.
     pub lag: Option<u64>,
     /// The last entry that its newest snapshot covers.
     pub snapshot_index: Option<u64>,
     /// Bytes that its disk has left.
     pub disk_free: Option<u64>,
     pub room: Room,
-    /// The median of how long its last syncs of the log took. Nothing where it had nothing to sync of late.
+    /// The median duration of its recent log syncs, or `None` if there were none.
     pub sync: Option<Duration>,
-    /// The release that it runs. Empty where it has not said.
+    /// The release that the member runs, or empty if unknown.
     pub version: String,
     /// A fault and what to do about it: its disk was rolled back, or its state is damaged or disagrees with this node's.
     pub trouble: Option<String>,
@@ -113,22 +113,23 @@ pub struct MemberCheck {
     pub rows: Option<u64>,
 }
 
-/// Why a node leads no more.
+/// The reason why a node stopped being the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepDownReason {
-    /// Its disk crawls, and another node's does not.
+    /// Its disk is much slower than another node's.
     SlowDisk,
-    /// An admin had another node lead.
+    /// An admin requested a transfer.
     Asked,
     /// It is being removed.
     Removal,
     /// It is shutting down.
     Shutdown,
-    /// The others elected somebody else while it led.
+    /// The other nodes elected a new leader.
     Overtaken,
-    /// It hears no majority.
+    /// It lost contact with the quorum.
     NoMajority,
-    /// Its state disagrees with a quorum. [`Metrics::disagreements`] counts that, so it is not in [`Self::ALL`].
+    /// Its state disagrees with a quorum. [`ConsensusMetrics::disagreements`] counts that, so it is not in
+    /// [`Self::ALL`].
     StateDamaged,
 }
 
@@ -136,12 +137,12 @@ impl StepDownReason {
     pub const ALL: [Self; 6] =
         [Self::SlowDisk, Self::Asked, Self::Removal, Self::Shutdown, Self::Overtaken, Self::NoMajority];
 
-    /// Its place in [`Self::ALL`].
+    /// The index in [`Self::ALL`].
     pub(crate) const fn number(self) -> usize {
         self as usize
     }
 
-    /// In metrics and logs.
+    /// The label for metrics and logs.
     pub const fn label(self) -> &'static str {
         match self {
             Self::SlowDisk => "slow_disk",
@@ -154,7 +155,7 @@ impl StepDownReason {
         }
     }
 
-    /// For people, with what to do where there is something to do.
+    /// A message for the operator, with advice if action is needed.
     pub(crate) const fn text(self) -> &'static str {
         match self {
             Self::SlowDisk => {
@@ -188,7 +189,7 @@ pub struct Metrics {
     pub term: u64,
     pub applied_index: u64,
     pub last_log_index: u64,
-    /// The log up to here is gone; snapshots stand for it.
+    /// The last purged entry. A snapshot covers the log up to here.
     pub purged_index: u64,
     /// Snapshots taken here.
     pub snapshots: u64,
@@ -196,17 +197,17 @@ pub struct Metrics {
     pub snapshot_index: u64,
     /// Bytes of snapshots that came from other nodes.
     pub snapshot_received: u64,
-    /// Bytes that did not come again when a transfer that had broken off was taken up.
+    /// Bytes that were not sent again because an interrupted transfer resumed.
     pub snapshot_resumed: u64,
     /// Entries that are committed and that this node has not applied.
     pub lag: u64,
     /// Bytes left on the disk of the data directory.
     pub disk_free: u64,
-    /// Bytes of it that are to stay free.
+    /// The disk reserve: bytes that must stay free.
     pub disk_floor: u64,
-    /// The disks of most voters are below their floors.
+    /// Too few voters have free space above their reserve.
     pub is_full: bool,
-    /// How often this node saw another leader than before, and how often it knew none any more.
+    /// How often this node saw a new leader. `leader_losses` counts how often it lost its leader.
     pub leader_changes: u64,
     pub leader_losses: u64,
     /// How often this node stopped leading, by [`StepDownReason::ALL`].
@@ -215,17 +216,17 @@ pub struct Metrics {
     pub full_changes: u64,
     /// Voters and learners.
     pub members: u64,
-    /// Those that did not answer this node of late.
+    /// Members that have not responded to this node recently.
     pub unreachable: u64,
-    /// Those that this node knows to have gone back in time: they do not take part.
+    /// Members that no longer participate because their disks were rolled back.
     pub in_trouble: u64,
     /// How often this node found that its state differs from another node's.
     pub disagreements: u64,
-    /// Its state differs from another node's now.
+    /// This node's state currently differs from another node's.
     pub disagrees: bool,
-    /// Its state is damaged, and it serves no requests until that is rebuilt.
+    /// This node's state is damaged or has a checksum error, and needs a rebuild.
     pub is_damaged: bool,
-    /// Rounds that asked a majority whether the leader still leads.
+    /// ReadIndex rounds, in which a quorum confirms the leader.
     pub read_rounds: u64,
     /// Linearizable reads that those rounds served.
     pub reads: u64,
@@ -235,27 +236,28 @@ pub struct Metrics {
     pub proposals_waiting: u64,
 }
 
-/// Why a proposal has no answer.
+/// The reason why a proposal has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
     /// Nothing was done, and trying again later may work.
     #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
-    /// It may have been done or may yet be: repeat it under the same operation id.
+    /// The proposal may have been applied, or may still be. Retry with the same operation id.
     #[error("the outcome is unknown: {0}")]
     OutcomeUnknown(String),
-    /// It can never be done as it is.
+    /// The proposal can never be applied in this form.
     #[error("the proposal was refused: {0}")]
     Refused(String),
-    /// Nothing was done, because the disks of the directory nodes are nearly full: only what frees room is taken.
+    /// Nothing was done, because the disks of the directory nodes are nearly full. Only commands that free space are
+    /// accepted.
     #[error("the disks are nearly full: {0}")]
     Full(String),
-    /// This node is ending.
+    /// This node is stopping.
     #[error("this node is stopping: {0}")]
     Stopped(String),
 }
 
-/// Why a read has no answer.
+/// The reason why a read has no result.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     #[error("the cluster currently has no leader: {0}")]
@@ -269,15 +271,15 @@ pub enum ReadError {
     Lagging(u64),
 }
 
-/// Why another node did not answer a call of the floor above.
+/// The failure of a request to a node's `PeerService`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AskError {
     #[error("the cluster currently has no leader: {0}")]
     NoLeader(String),
-    /// It may or may not have got the call.
+    /// The node may or may not have received the request.
     #[error("node {node} cannot be reached: {cause}")]
     Unreachable { node: NodeId, cause: String },
-    /// It answered with an error.
+    /// The node responded with an error.
     #[error("node {node} refused the call: {cause}")]
     Refused { node: NodeId, cause: String },
     #[error("this node is stopping: {0}")]

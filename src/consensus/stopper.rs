@@ -1,4 +1,4 @@
-//! The one way in which consensus says that the process must end, and that this node takes no more calls.
+//! Signals that a node has failed or is shutting down.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use tokio::sync::watch;
 
 use super::published::Published;
 
-/// Holds the first reason for which this node cannot go on. Cheap to clone.
+/// Holds the first reason why this node must stop. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Stopper(Arc<Inner>);
 
@@ -14,7 +14,7 @@ pub(crate) struct Stopper(Arc<Inner>);
 struct Inner {
     /// Why the process must end.
     stopped: watch::Sender<Option<String>>,
-    /// Whether this node was told to end, by whoever holds it.
+    /// Whether the node's owner has requested a shutdown.
     closing: Published<bool>,
 }
 
@@ -23,7 +23,7 @@ impl Stopper {
         Self(Arc::new(Inner { stopped: watch::Sender::new(None), closing: Published::new(false) }))
     }
 
-    /// Only the first message counts: those after it are its consequences.
+    /// Only the first message is kept, because later failures are its consequences.
     pub(crate) fn stop(&self, message: impl Into<String>) {
         self.0.stopped.send_if_modified(|slot| {
             let first = slot.is_none();
@@ -42,7 +42,7 @@ impl Stopper {
         self.0.stopped.subscribe()
     }
 
-    /// Has this node take no more calls, without a failure.
+    /// Starts a clean shutdown: the node accepts no more calls.
     pub(crate) fn close(&self) {
         self.0.closing.publish(true);
     }
@@ -56,7 +56,7 @@ impl Stopper {
         let mut stopped = self.watch();
         tokio::select! {
             biased;
-            // The sender is in here.
+            // This cannot fail, because `self` owns the sender.
             _ = stopped.wait_for(Option::is_some) => {}
             () = self.0.closing.wait_for(|closing| closing.then_some(())) => {}
         }

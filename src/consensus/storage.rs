@@ -1,4 +1,4 @@
-//! What a node keeps: its log, its state, its snapshots, and who it is.
+//! Opens a node's log, state, snapshots and identity.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,36 +24,35 @@ pub(crate) struct Storage {
     pub state: Arc<StateStore>,
     pub snapshots: Arc<Snapshots>,
     pub receiver: Arc<Receiver>,
-    /// Snapshots on their way from here.
+    /// The outgoing snapshot transfers.
     pub sending: Sending,
-    /// What the others have acknowledged to this node.
+    /// The positions that other members have acknowledged to this node.
     pub recollections: Arc<Recollections>,
     /// Proposals that this process applied.
     pub commits: Arc<AtomicU64>,
 }
 
 impl Storage {
-    /// What this node has, as a point that it may have acknowledged.
+    /// This node's vote and last entry, for comparison with its acknowledgements.
     pub(crate) fn held(&self) -> Acknowledged {
         let held = self.log.held();
-        // A snapshot that is being installed has no entries.
+        // While a snapshot is being installed, the state may be ahead of the log.
         Acknowledged { index: held.index.max(self.state.applied().index), ..held }
     }
 }
 
-/// What a node starts from.
+/// A node's stores, identity and locked data directory.
 pub(crate) struct Opened {
     pub storage: Storage,
     pub identity: Identity,
     pub home: DataDir,
 }
 
-/// Who opens it, and for what.
 pub(crate) struct Opening<'a> {
     pub settings: &'a Settings,
     pub machine: &'a dyn Machine,
     pub stopper: Stopper,
-    /// Where the stores do what blocks for long.
+    /// Runs the stores' blocking work.
     pub tasks: Tasks,
 }
 
@@ -72,7 +71,8 @@ pub(crate) fn open(data_dir: &Path, opening: Opening<'_>) -> anyhow::Result<Open
         ringmaster_rocks::Shared::with_cache(usize::try_from(settings.tuning.cache_bytes).unwrap_or(usize::MAX));
     // A file that cannot be examined is not absent; opening the log reports why.
     let has_log = || fs::try_exists(within("raft").join("CURRENT")).unwrap_or(true);
-    // The log is there before node.json ever names a cluster. Without it this node has forgotten what it promised.
+    // The log is created before node.json names a cluster. Without the log, this node has lost its votes and
+    // acknowledged entries.
     ensure!(
         identity.cluster.is_none() || has_log(),
         "the Raft log of node {node_id} is gone: {} is missing or empty. Check that its volume is mounted, or restore \

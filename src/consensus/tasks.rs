@@ -9,12 +9,12 @@ use tokio::task::JoinHandle;
 use super::threads::Threads;
 use ringmaster_platform::{host, task};
 
-/// The work has no result.
+/// The reason why a task returned no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Ended {
     #[error("the node has stopped")]
     Before,
-    /// Or the work panicked.
+    /// The node stopped during the task, or the task panicked.
     #[error("the node stopped during the operation")]
     Meanwhile,
 }
@@ -67,7 +67,7 @@ impl Tasks {
     /// Runs a task among Raft's own and waits for its end. It continues if its caller gives up.
     ///
     /// # Errors
-    /// When the node has ended, before it or meanwhile.
+    /// When the node stops before the task completes.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
@@ -89,10 +89,10 @@ impl Tasks {
         self.spawn_on(|threads| &threads.service, Box::pin(task)).await.map_err(|_| Ended::Meanwhile)
     }
 
-    /// The result of Raft's blocking work. It continues if its caller gives up.
+    /// Runs Raft's blocking work and returns its result. The work continues if the caller gives up.
     ///
     /// # Errors
-    /// When the node ended before it began, or it panicked.
+    /// When the node stops before the work begins, or the work panics.
     pub(crate) async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -105,7 +105,7 @@ impl Tasks {
         self.spawn_blocking_on(|threads| &threads.service, work)
     }
 
-    /// Drops Raft's tasks where they wait next, as a crash would, and blocks until they are gone. In a simulated process
+    /// Drops Raft's tasks at their next await, as a crash would, and blocks until they are gone. In a simulated process
     /// they end with the process instead.
     pub(crate) fn end(&self) {
         self.0.has_ended.store(true, Ordering::Release);

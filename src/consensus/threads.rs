@@ -6,15 +6,15 @@ use anyhow::Context;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// Applying, snapshots: a few at a time at most.
+/// Apply and snapshots need only a few blocking threads at a time.
 const BLOCKING_THREADS: usize = 16;
 /// How long Raft's tasks may take to end.
 const END_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A thread for Raft and one for its watchdog, beside the runtime that the floor above runs on.
+/// A thread for Raft and one for its watchdog, beside the runtime of the layer above.
 ///
-/// Raft has one, because an entry passes through half a dozen of its tasks one after the other: with two threads each step woke the
-/// other one. So no task of it may take more than some milliseconds at a stretch.
+/// Raft has only one thread, because an entry passes through half a dozen tasks in sequence, and two threads would wake
+/// each other at every step. No Raft task may therefore run for more than a few milliseconds without yielding.
 pub(crate) struct Threads {
     runtimes: Mutex<Option<[Runtime; 2]>>,
     pub raft: Handle,
@@ -42,7 +42,7 @@ impl Threads {
     /// process exits: it locks a mutex that C++ has destroyed by then, and aborts.
     pub(crate) fn end(&self) {
         let Some(runtimes) = self.runtimes.lock().take() else { return };
-        // On a thread of its own, because a runtime may not be waited for on another one's worker.
+        // Use a separate thread, because tokio forbids waiting for a runtime on another runtime's worker.
         let ending = std::thread::Builder::new().name("raft-end".into());
         if let Ok(thread) = ending.spawn(move || runtimes.map(|runtime| runtime.shutdown_timeout(END_TIMEOUT)))
             && thread.join().is_err()

@@ -14,8 +14,8 @@ use ringmaster_types::record::{Payload, Value, Wire, Writer};
 
 use super::runtime::Runtime;
 
-/// Log entries and answers are bytes here: what they mean is the state machine's business. An entry has as many answers as
-/// it holds proposals.
+/// Log entries and responses are opaque bytes that only the state machine interprets. An entry has one response per
+/// proposal.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TypeConfig;
 
@@ -43,7 +43,7 @@ impl RaftTypeConfig for TypeConfig {
     type ErrorSource = impls::BoxedErrorSource;
 }
 
-/// Takes the result of a write where it comes about, so that nobody has to be woken to pass it on.
+/// Handles the result of a write in the task that produces it, which saves a wake-up.
 pub(crate) struct Callback<T>(Box<dyn FnOnce(T) + Send>);
 
 impl<T> Callback<T> {
@@ -67,7 +67,7 @@ pub(crate) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type IoFlushed = openraft::storage::IOFlushed<TypeConfig>;
 
-/// Where a member is, replicated with the membership.
+/// A member's client and peer addresses, replicated with the membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PeerNode {
     pub url: String,

@@ -1,5 +1,5 @@
-//! Errors on their way to a client: what a person may see, and the cause that only the log sees. Each door says them in the
-//! words of its protocol.
+//! Errors returned to clients, with a public message and a cause that is only logged. Each API translates them into its
+//! protocol.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ impl ApiError {
         .because(cause)
     }
 
-    /// An outcome that does not belong to its command: a defect of this program.
+    /// The outcome does not match its command, which is a bug.
     pub(crate) fn unexpected(outcome: &Outcome) -> Self {
         Self::internal(format!("the command had an unexpected outcome: {outcome:?}"))
     }
@@ -64,7 +64,7 @@ impl ApiError {
         Self::new(Code::Overloaded, detail).because("the request took too long")
     }
 
-    /// This node cannot read what it has stored: its disk fails, or what is there is damaged. Another one can.
+    /// This node cannot read its state because of a disk failure or corruption. The client should try another node.
     pub(crate) fn cannot_read(cause: impl ToString) -> Self {
         let cause = cause.to_string();
         tracing::error!(cause, "this node cannot read its state: check its disk, or replace the node");
@@ -72,7 +72,7 @@ impl ApiError {
         Self::new(Code::NoLeader, detail).because(cause)
     }
 
-    /// Nobody can tell yet whether the change was made.
+    /// It is not yet known whether the change was applied.
     pub fn unknown() -> Self {
         Self::new(
             Code::OutcomeUnknown,
@@ -80,7 +80,7 @@ impl ApiError {
         )
     }
 
-    /// `nodes` are those whose disks are below their floors.
+    /// `nodes` lists the nodes whose free space is below the disk reserve.
     pub(crate) fn directory_full(nodes: &str) -> Self {
         Self::new(
             Code::DirectoryFull,
@@ -91,13 +91,13 @@ impl ApiError {
         )
     }
 
-    /// When it makes sense to try again.
+    /// Sets the delay after which the client should retry.
     pub(crate) fn after(mut self, wait: Duration) -> Self {
         self.after = Some(wait);
         self
     }
 
-    /// Adds what only the log sees.
+    /// Adds a cause, which is logged but not sent to the client.
     pub fn because(mut self, cause: impl ToString) -> Self {
         self.cause = Some(cause.to_string());
         self

@@ -22,7 +22,7 @@ use ringmaster_telemetry::{Gauge, Metrics};
 const TICK: Duration = Duration::from_millis(20);
 /// The interval otherwise, which covers the cluster's own changes and installed snapshots.
 const IDLE_TICK: Duration = Duration::from_millis(250);
-/// Long polls at one node. One access key, which may be that of a link, cannot take all of its user's.
+/// Limits on long polls at one node. A single access key, such as a link's, cannot use up its user's allowance.
 const MAX_POLLS: usize = 4096;
 const MAX_POLLS_OF_USER: usize = 256;
 const MAX_POLLS_OF_KEY: usize = 128;

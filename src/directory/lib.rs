@@ -83,38 +83,38 @@ use service::shedding::Shedding;
 use transfer::active_reads::Reads;
 use transfer::cache::BlobCache;
 
-/// How long a stopping node waits for the bodies in hand.
+/// How long a stopping node waits for transfers in flight.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(20);
 
-/// How long a node that starts again keeps its port closed until it can serve. Requests that came earlier would hang
-/// in its queue; so they are refused, and clients find another node at once.
+/// The longest time that a restarting node keeps its port closed while it catches up. Early requests would hang in the
+/// queue, whereas refused clients try another node at once.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(2);
 const CATCH_UP_POLL: Duration = Duration::from_millis(10);
 /// Connections that wait to be accepted.
 const BACKLOG: u32 = 1024;
 
-/// What a directory node is started with. The sockets are bound by the caller, so that a port in use is reported
-/// before anything is touched on the disk; the one for clients does not listen yet.
+/// The startup options of a directory node. The caller binds the sockets, so that a port in use is reported before the
+/// disk is touched. The client socket must not be listening yet.
 #[derive(Debug)]
 pub struct Options {
     pub config: DirectoryConfig,
     pub clock: SharedClock,
     pub socket: tokio::net::TcpSocket,
-    /// The one for clients of S3.
+    /// The socket of the S3 API.
     pub s3: Option<tokio::net::TcpSocket>,
     pub peer_listener: std::net::TcpListener,
     pub monitoring: Monitoring,
     pub doors: Routers,
 }
 
-/// What answers the requests to a node.
+/// Constructors of the routers that serve a node's ports.
 pub struct Routers {
     #[doc(hidden)]
     pub users: fn(App) -> Router,
-    /// Answers at `s3.listen`.
+    /// Serves `s3.listen`.
     #[doc(hidden)]
     pub s3: fn(App, ringmaster_config::S3) -> Router,
-    /// Answers at `node.peer_listen`, after consensus.
+    /// Serves the requests at `node.peer_listen` that consensus does not handle.
     #[doc(hidden)]
     pub members: fn(App) -> Router,
 }
@@ -131,7 +131,7 @@ pub struct Directory {
     node: App,
     address: SocketAddr,
     close: CancellationToken,
-    /// What serves each of its ports.
+    /// The listener task of each client port.
     servers: Vec<JoinHandle<()>>,
     /// The loops that run for the lifetime of the node.
     loops: Vec<JoinHandle<()>>,
@@ -212,7 +212,7 @@ async fn launch(
     let switchboard = PeerRouter::new(allocator.clone(), lookout.clone(), told, (clock.clone(), secrets.clone()));
     let switchboard = Arc::new(switchboard);
     let connections = metrics::endpoint::connection_counts(&metrics);
-    // Nodes know one another's times: what is configured is for users.
+    // The configured connection limits apply only to users; peers get the defaults.
     let peers = Gate::new("peers", Limits::default(), connections.clone());
     let proxies = Proxies::new(&config.trusted_proxies);
     let gate = Gate::behind(proxies, "users", Limits::new(Purpose::Users, &config.connections), connections.clone());
@@ -333,34 +333,34 @@ async fn caught_up(handle: &Handle) {
             tokio::time::sleep(CATCH_UP_POLL).await;
         }
     };
-    // Without a majority it listens as well, and says so to whoever asks.
+    // A node without a quorum starts listening anyway, and reports that in its responses.
     let _ = tokio::time::timeout(CATCH_UP_LIMIT, wait).await;
 }
 
 impl Directory {
-    /// Where it listens.
+    /// The address of the users' port.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// The node below.
+    /// The node's consensus handle.
     pub fn handle(&self) -> &Handle {
         &self.handle
     }
 
-    /// By which it takes another cluster secret, and another certificate for users, at once.
+    /// Returns a handle that reloads the cluster secret and the user-facing certificate immediately.
     pub fn reload(&self) -> Reload {
         let certificate = self.users_certificate.as_ref().map(UsersCertificate::reload);
         Reload { secrets: self.node.secrets.clone(), certificate }
     }
 
-    /// Holds a message once the node must end by itself.
+    /// Receives the reason if the node has to stop on its own.
     pub fn stopped(&self) -> watch::Receiver<Option<String>> {
         self.handle.stopped()
     }
 
-    /// Not ready, leadership handed over, bodies in hand finished, stopped: in this order, so that clients find another
-    /// node while this one still answers.
+    /// Reports not ready, transfers leadership, finishes transfers in flight, and then stops. This order lets clients
+    /// find another node while this one still responds.
     pub async fn shutdown(self) {
         self.node.stop();
         if let Err(error) = self.handle.transfer_leadership().await {
@@ -387,13 +387,13 @@ impl Directory {
     }
 }
 
-/// Runs a loop without which a node must not go on leading. Should it end, by a panic or otherwise, the node does, too, and
-/// another one leads. In a node that stops it ends first, and the bodies in hand need the node for longer.
+/// Runs a loop that a leader cannot work without. If the loop returns or panics, the node stops so that another node
+/// takes over. During shutdown the loop may return early, because transfers in flight still need the node.
 async fn vital(name: &'static str, node: App, run: impl Future<Output = ()> + Send + 'static) {
     struct Ends(&'static str, App, bool);
     impl Drop for Ends {
         fn drop(&mut self) {
-            // One that is aborted when the node stops is dropped without having ended.
+            // A loop that is aborted at shutdown is dropped with the flag unset.
             if self.2 || std::thread::panicking() {
                 self.1
                     .handle()

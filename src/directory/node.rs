@@ -1,4 +1,4 @@
-//! What every request to a directory node has in hand.
+//! The state that all requests and background jobs of a directory node share.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -46,14 +46,14 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_telemetry::{Counter, Gauge, Metrics};
 
-/// Machines that may be asking to be let in at once: they are strangers until they have shown their tokens.
+/// The most join requests in flight. They are unauthenticated until their tokens are verified.
 pub(crate) const MOST_JOINING: usize = 16;
 
 /// The node, shared by all requests.
 pub type App = Arc<Node>;
 
-/// A directory node above consensus. What the doors may not touch is seen in `directory` alone: consensus, file servers, and
-/// what the loops go by.
+/// A directory node above consensus. Consensus, the file server clients and the state of background jobs are private to
+/// this crate, so the APIs cannot use them.
 pub struct Node {
     pub(super) allocator: Arc<Allocator>,
     pub node_id: NodeId,
@@ -70,14 +70,14 @@ pub struct Node {
     pub serves_tls: bool,
     pub(super) servers: Arc<ServerWatch>,
     pub(super) blobs: Arc<dyn Blobs>,
-    /// The same servers, by calls that no user waits in or behind.
+    /// The file server client for background calls, which do not delay users' calls.
     pub(super) repair_blobs: Arc<dyn Blobs>,
-    /// The same for the repair of last copies, for which the servers reserve time.
+    /// The file server client for repairing last copies, for which the servers reserve time.
     pub(super) last_copy_blobs: Arc<dyn Blobs>,
     pub(super) blob_ids: BlobIds,
     pub(super) kept_blobs: Arc<BlobCache>,
     pub(super) lookout: Arc<HealthMonitor>,
-    /// Machines that ask to be let in.
+    /// Bounds the join requests in flight.
     pub joining: Semaphore,
     /// Set while `serve` is about to require invitations.
     pub(crate) open_signups_paused: std::sync::atomic::AtomicBool,
@@ -102,31 +102,31 @@ pub struct Node {
     pub(super) guesses: Guesses,
     pub(super) secret_guesses: SecretGuesses,
     pub(super) signups: Signups,
-    /// Who lets users in beside their passwords, if anybody does.
+    /// Logins through an identity provider, if one is configured.
     pub(super) by_issuer: Option<OidcLogins>,
     pub(super) touches: Touches,
     pub unfinished: Budget,
     pub shedding: Shedding,
     pub(super) feeds: Arc<FeedWatch>,
     pub(super) webhooks: Webhooks,
-    /// Whole states that are streamed to somebody: each keeps an old state of the database alive.
+    /// Bounds concurrent exports of the index, because each pins a database snapshot.
     pub(super) index_streams: Arc<Semaphore>,
     pub(super) stopping: AtomicBool,
 }
 
-/// What of the configuration requests go by.
+/// The configuration values that requests and background jobs use.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     pub write_routing: WriteRouting,
     pub max_file_bytes: u64,
     pub(crate) heartbeat: Duration,
-    /// Between two complete inventories of a file server.
+    /// The interval between complete inventories of a file server.
     pub(crate) inventory: Duration,
     /// How long a file server may be silent before all nodes are asked about it.
     pub(crate) dead_after: Duration,
-    /// For how long one that is down is waited for.
+    /// How long repair waits for a down server to return.
     pub(crate) patience: GracePeriods,
-    /// What file servers are to have equal parts of.
+    /// The quantity that is balanced across file servers.
     pub(crate) level_by: LevelBy,
     /// The percent of its capacity above which a file server is full.
     pub(crate) high_water: u64,
@@ -161,28 +161,28 @@ impl Settings {
     }
 }
 
-/// Bytes per second that the job takes of a file server that users use, unless the operator says how many. Eyeballed: a fifth of a
-/// disk that turns.
+/// The default repair bandwidth, in bytes per second, of a file server that is serving users. An estimate: a fifth of a
+/// hard disk's throughput.
 const BESIDE_USERS: u64 = 24 << 20;
 
-/// What the replication job goes by.
+/// The settings of the repair job.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ReplicationSettings {
     pub(crate) interval: Duration,
-    /// Copyings of large extents that one file server takes part in at once.
+    /// The most concurrent transfers of large extents per file server.
     pub(crate) streams: u32,
-    /// Of one file server.
+    /// The bandwidth limit of one file server.
     pub(crate) server_bytes_per_second: u64,
-    /// Whether that also holds where no user uses it.
+    /// Whether the per-server limit also applies to servers without user traffic.
     pub(crate) limits_idle_servers: bool,
-    /// Of all together.
+    /// The bandwidth limit of the whole cluster.
     pub(crate) bytes_per_second: u64,
 }
 
-/// What requests count.
+/// The node-wide metrics.
 pub(crate) struct Counters {
     pub(crate) answered: RequestMetrics,
-    /// Bytes of files that came from users, and went to them.
+    /// File bytes received from users.
     pub(crate) received: Counter,
     pub(crate) sent: Counter,
     pub(crate) fallovers: Counter,
@@ -223,7 +223,7 @@ impl Counters {
 }
 
 impl Node {
-    /// Consensus. It is set before the first request is accepted.
+    /// The consensus handle, which is set before the first request is accepted.
     pub(super) fn handle(&self) -> &Handle {
         self.handle.get().expect("consensus is started before requests are accepted")
     }
@@ -233,43 +233,44 @@ impl Node {
         self.handle().schema()
     }
 
-    /// The key from which follows what users have. See `Secrets::is_open`.
+    /// The key from which users' credentials derive. It is valid only after `ClusterSecrets::require_data_key`
+    /// succeeds.
     pub fn data_key(&self) -> ClusterSecret {
         self.secrets.data_key()
     }
 
-    /// Has the cluster apply a proposal; a rejection becomes the error that the client sees.
+    /// Proposes a change and waits for its outcome. A rejection becomes the client's error.
     pub(super) async fn propose(&self, proposal: Proposal) -> ApiResult<Outcome> {
         Ok(self.handle().propose(proposal).await??)
     }
 
-    /// The same for a change that takes effect once by itself, or whose repetition does no harm.
+    /// Proposes a command without an idempotency key. The command must be safe to repeat.
     pub(super) async fn command(&self, command: Command) -> ApiResult<()> {
         self.propose(Proposal::new(command)).await.map(drop)
     }
 
-    /// Where users reach this node, as the cluster knows it.
+    /// This node's client URL, as recorded in the membership.
     pub fn url(&self) -> Option<String> {
         self.handle().url_of(self.node_id)
     }
 
-    /// The urls of all members, as users reach them.
+    /// The client URLs of all members.
     pub fn urls_of_members(&self) -> Vec<String> {
         self.handle().status().members.into_iter().map(|member| member.url).collect()
     }
 
-    /// Where users reach the leader, if that is another node.
+    /// The leader's client URL, if the leader is another node.
     pub fn leader_elsewhere(&self) -> Option<String> {
         let leader = self.handle().leader().filter(|leader| *leader != self.handle().node_id())?;
         self.handle().url_of(leader)
     }
 
-    /// Which of the servers this node does not hear of.
+    /// The subset of `servers` that does not respond to this node.
     pub(crate) fn suspects(&self, servers: &[Server]) -> BTreeSet<ServerId> {
         servers.iter().map(|server| server.server_id).filter(|id| self.servers.is_suspect(*id)).collect()
     }
 
-    /// `took` is the time to the head of the answer.
+    /// `latency` is the time until the response headers.
     pub fn count(&self, asked: Asked, status: u16, took: Duration) {
         self.counters.answered.count(asked, status, took);
     }

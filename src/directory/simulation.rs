@@ -21,7 +21,7 @@ pub async fn start(config: DirectoryConfig, routers: Routers) -> anyhow::Result<
     crate::start_on(ports, config, SharedClock::system(), routers).await
 }
 
-/// What `GET /health` reports at this node; `None` if its state cannot be read.
+/// The result of `GET /health` at this node; `None` if its state cannot be read.
 pub fn health(directory: &Directory) -> impl Future<Output = Option<ClusterHealth>> + Send + use<> {
     let node = directory.node.clone();
     async move { node.health().await.ok() }

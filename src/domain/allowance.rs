@@ -9,7 +9,7 @@ use crate::{Fault, ReadStore, Schema, tables};
 
 /// Leaves most of a command's 50 ms for the step that exceeds the limit, and for its fixed work.
 const LIMIT: usize = 15_000_000;
-/// Reading and decoding a small row.
+/// The cost of reading and decoding a small row.
 pub(crate) const ROW: usize = 1_000;
 
 /// In a command, all allowances share the counter of [`ReadStore::work`]. In a query, each has its own.

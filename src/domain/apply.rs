@@ -1,15 +1,14 @@
-//! The one way in which the state changes.
+//! Applies log entries, which is the only way to change the state.
 //!
-//! `apply` is total and deterministic: every member of the cluster runs it over the same log and must come to the same
-//! bytes, also on replay after a crash. Nobody sees its errors but `consensus`: a `Rejection` is a replicated answer
-//! like any other and travels back to the user, a `Fault` stops the process, because a replica that went on without
-//! a change that the others made would have parted from them.
+//! `apply` is total and deterministic: every replica runs it over the same log and must store the same bytes, also on
+//! replay after a crash. Only `consensus` sees its errors. A `Rejection` is an ordinary replicated result and is
+//! returned to the user. A `Fault` stops the process, because a replica that skipped a change would diverge.
 //!
-//! A fault is for storage that cannot be read, and for that alone: what all members read alike they must all live with.
-//! Rows that lead nowhere are a rejection (`stop::astray`), a counter that does not add up is counted again.
+//! Faults are reserved for unreadable storage; an inconsistency that all replicas share must not stop them. A dangling
+//! reference causes a rejection, and a wrong counter is recounted.
 //!
-//! A command runs over an overlay of its own, which is thrown away when it is refused. So a rule may check something
-//! after it has begun to change rows, and a rejection still changes nothing but the clock and the operation's own row.
+//! Each command runs on its own overlay, which is discarded on rejection. A rule may therefore run after rows have been
+//! changed, and a rejection still changes only the clock and the idempotency record.
 
 use super::change::Change;
 use super::injected_bug::{InjectedBug, is_injected};
@@ -26,15 +25,16 @@ use super::{
     Scope, Scoped, Store, audit, feed, idempotency, restored, rules,
 };
 
-/// The furthest end of a node's name from now: 60 days. Eyeballed. A node counts on while nothing is written, but a new
-/// leader's time goes on from the last entry, so the end that a retry brings there may be far off.
+/// Maximum lifetime of a node-generated idempotency key: 60 days, a rough estimate. A node's clock advances while the
+/// log is idle, but a new leader resumes from the time of the last entry, so a retry's expiry may be far in that
+/// leader's future.
 const FURTHEST_MS: u64 = 60 * 24 * 60 * 60 * 1000;
 
-/// Applies one proposal of the log. What it keeps is seen by the next one, also of the same entry: a repeat there gets the
-/// answer of the first.
+/// Applies one proposal. Later proposals see its changes, even within the same log entry, so a retry there gets the
+/// original result.
 ///
-/// `index` is its entry's place in the log, for messages only. Cluster time becomes the later of what it was and of the entry's
-/// stamp: a new leader's clock may be a little behind what the old one's last entry said.
+/// `index` is the entry's log index, used only in messages. Cluster time advances to the entry's timestamp but never
+/// goes back: a new leader's clock may be slightly behind the previous leader's last entry.
 ///
 /// # Errors
 /// A fault stops the process.
@@ -53,7 +53,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
         None => permit.is_some().then_some(Scope::ANONYMOUS),
         Some(key) => match settle(rules::standing_key(store, *key, now))? {
             Ok((row, _)) => Some(rules::scope_of(*key, &row)),
-            // Nothing is remembered of a key that opens nothing.
+            // An invalid access key leaves no idempotency record.
             Err(refused) => return Ok(Err(refused)),
         },
     };
@@ -68,12 +68,12 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
         && let Err(refused) = settle(rules::standing_session(store, session, now))?
     {
         RarePath::SessionEndedBeforeCommit.reached();
-        // Nor is anything remembered of a login that has ended.
+        // An ended session leaves no idempotency record either.
         return Ok(Err(refused));
     }
 
     let policy = tables::known_policy(store)?;
-    // The row of the policy comes with the cluster's own, and is read in any case.
+    // The policy row is created with the cluster row and is read anyway, so this usually saves a read.
     let set_up = policy.is_some() || tables::cluster(store)?.is_some();
     let policy = policy.unwrap_or_default();
     let operation_ttl_ms = policy.operation_ttl_ms;
@@ -120,8 +120,7 @@ fn apply_entry(store: &mut dyn Store, stamped: &Stamped) -> Result<CommandResult
     Ok(answer)
 }
 
-/// The answer to an operation that needs not be run: because it was before, or may have been, or because its name is not
-/// valid.
+/// Returns the result of an operation that must not run, because it has run before, may have run, or is invalid.
 fn known_answer(
     store: &dyn ReadStore,
     (operation, name): (&Operation, &str),
@@ -137,7 +136,7 @@ fn known_answer(
     }
     let done = match operation.until {
         None => tables::operation(store, operation.user, name)?,
-        // What has run out is deleted without a look back, so nothing may be put there any more.
+        // The cleanup of expired records never revisits earlier times, so no record may be added there.
         Some(until) if until <= now || until > now.plus_ms(FURTHEST_MS) => {
             return Ok(Some(Err(idempotency::forgotten())));
         }
@@ -153,10 +152,10 @@ fn known_answer(
     })
 }
 
-/// Keeps an effect or a final rejection, so that the operation never takes effect twice.
+/// Stores a success or a final rejection, so that the operation never takes effect twice.
 ///
-/// The sentence of a rejection is kept as it was told. Members of different versions may so keep different words for a
-/// day; nothing decides by them.
+/// A rejection's message is stored verbatim. Replicas of different releases may therefore store different text for a
+/// day; no decision depends on it.
 fn remember(
     store: &mut dyn Store,
     (operation, name): (&Operation, String),
@@ -192,7 +191,7 @@ fn run(
         return Err(reject(RejectionKind::Restoring, restored::RESTORING));
     }
     if let Some(scope) = change.store.scope() {
-        // What a restore still lacks may be what the key is bound to.
+        // The entry that the key is bound to may not have been restored yet.
         require(!restoring()?, RejectionKind::Restoring, restored::RESTORING)?;
         rules::check_by_key(command, scope)?;
     }

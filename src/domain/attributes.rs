@@ -1,7 +1,7 @@
-//! What a client says of one state of a file, beside its bytes and their media type.
+//! Client-supplied metadata of a file version, other than its media type.
 //!
-//! It stands in the row of the version, so that copies, old versions, the trash and backups have it with them. Most files have
-//! none, and then no byte of it.
+//! Attributes are stored in the version's row, so copies, old versions, the trash and backups include them. Most files
+//! have none, which takes no space.
 
 mod acl;
 mod origin;
@@ -15,14 +15,14 @@ use super::{ClusterTime, FileId, Md5, Schema, WallTime};
 record! {
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct Attributes as "attributes" {
-        /// When the file was changed, as its client says.
+        /// The modification time that the client supplied.
         pub mtime: Option<WallTime> = 1,
-        /// Of the bytes; where they came in parts, of the MD5s of these, one after the other. Nothing where nobody has computed
-        /// it as they came: it is not looked for later.
+        /// The MD5 of the data or, for a multipart upload, of the parts' concatenated MD5s. `None` if it was not
+        /// computed during the upload; it is never computed later.
         pub md5: Option<Md5> = 2,
-        /// How many parts the MD5 is of; 0 where it is of the bytes.
+        /// The number of parts that `md5` covers; 0 if it is the MD5 of the data.
         pub parts: u32 = 3,
-        /// What goes out with the bytes as it came in. Names are lower-case.
+        /// Headers of the upload that downloads return unchanged. Names are lower-case.
         pub headers: Vec<NamedText> = 4,
         pub checksums: Vec<Checksum> = 5,
         pub tags: Vec<NamedText> = 6,
@@ -78,13 +78,13 @@ record! {
 }
 
 record! {
-    /// A digest that the client has sent and the bytes were compared with.
+    /// A client-supplied checksum that was verified against the data.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Checksum as "checksum" {
         pub algorithm: Algorithm = 1,
-        /// In the order in which the algorithm gives its bytes, the highest first.
+        /// The checksum in big-endian byte order.
         pub value: Vec<u8> = 2,
-        /// It is of the checksums of the parts, one after the other.
+        /// Whether `value` was computed over the parts' concatenated checksums.
         pub composite: bool = 3,
     }
 }
@@ -101,7 +101,7 @@ numbered! {
 }
 
 record! {
-    /// What a copy says of itself in the place of what its source does. The digests are the bytes', and always go along.
+    /// Metadata that a copy gets instead of its source's. Digests describe the data and are always copied.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Description as "description" {
         pub content_type: String = 1,
@@ -117,7 +117,7 @@ single! {
 }
 
 impl Algorithm {
-    /// How many bytes its checksums have.
+    /// The length of a checksum in bytes.
     pub const fn length(self) -> usize {
         match self {
             Self::Crc32 | Self::Crc32c => 4,
@@ -129,7 +129,7 @@ impl Algorithm {
 }
 
 impl Attributes {
-    /// As a row has them: nothing where they say nothing.
+    /// The stored form: `None` if all fields have their defaults.
     pub fn kept(self) -> Option<Box<Self>> {
         (self != Self::default()).then(|| Box::new(self))
     }
@@ -158,7 +158,7 @@ impl Attributes {
         self.retain_until.is_some() || self.legal_hold.is_some()
     }
 
-    /// These with what was only known later, which counts where both say something.
+    /// Merges `later` into these attributes. `later` wins where both set a field.
     #[must_use]
     fn with(mut self, later: &Self) -> Self {
         self.is_copy |= later.is_copy;
@@ -181,7 +181,7 @@ impl Attributes {
     }
 }
 
-/// What was said of an upload when it began, with what is known of it now.
+/// Merges the attributes given at the start of an upload with those supplied later.
 pub(super) fn joined(first: Option<&Attributes>, later: Option<&Attributes>) -> Option<Box<Attributes>> {
     let first = first.cloned().unwrap_or_default();
     match later {

@@ -1,11 +1,11 @@
-//! What the audit tells: a row for each change of accounts, rights, locks of others, deletions and operators' calls; and for
-//! every change of every file, where the policy wants it.
+//! Decides which commands the audit log records: changes of accounts and permissions, broken locks, deletions and
+//! operator actions, and every file change if the policy enables that.
 //!
-//! `apply` writes the row with the change that it tells of, so that neither is there without the other. Reads and refusals
-//! are not in it: whoever is refused would fill it. Each row has the hash of the one before, so that whoever has kept the
-//! newest hash can tell whether anything before it was changed. What is too old or too much is dropped from the front.
+//! `apply` writes a row atomically with the change that it describes. Reads and rejections are not recorded, or a
+//! rejected client could fill the log. Each row contains the hash of its predecessor, so a saved copy of the newest
+//! hash reveals tampering with earlier rows. The oldest rows are dropped at the age or size limit.
 //!
-//! The words of a row are part of what all replicas must agree on: a word that is here never changes.
+//! The text of a row is replicated state, so existing strings here must never change.
 
 use super::change::Change;
 pub use super::change::audit_log::hash;
@@ -17,7 +17,7 @@ use super::terms::VersionChange;
 use super::terms::{FileRef, Operation, PathRef};
 use super::{Command, Fault, Outcome, Permission, UserId};
 
-/// Writes the row of a change that was made.
+/// Writes the audit rows of a successful command.
 pub(super) fn note(
     change: &mut Change<'_>,
     operation: Option<&Operation>,
@@ -194,7 +194,7 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
         Command::StopSweep(_) => requested("rebalance.stop", none(), none()),
         // It writes one row per item: see `note_lifecycle`.
         Command::ApplyLifecycle(_) => None,
-        // `filed` records these if the policy asks for it.
+        // `file_event` covers these if the policy enables it.
         Command::CopyFile(_)
         | Command::FinishUpload(_)
         | Command::MakeInode(_)
@@ -279,7 +279,7 @@ fn told(command: &Command, operation: Option<&Operation>, outcome: &Outcome) -> 
     }
 }
 
-/// What was done to a file or a directory, deletions aside.
+/// The event for a change of a file or directory, other than a deletion.
 fn filed(command: &Command, outcome: &Outcome) -> Option<AuditEvent> {
     let (by, what, detail) = match command {
         Command::Mkdir(mkdir) => (mkdir.user, "directory.make", String::new()),
@@ -314,7 +314,7 @@ fn filed(command: &Command, outcome: &Outcome) -> Option<AuditEvent> {
         (_, Command::SetTags(set)) => named(&set.file),
         (_, Command::SetVersion(set)) => placed(&set.at),
         (_, Command::SetRetention(set)) => named(&set.directory),
-        // A part of something that has no name yet.
+        // A part of an upload has no path yet.
         _ => return None,
     };
     Some(AuditEvent { by, what, on, detail })
@@ -337,7 +337,7 @@ fn stored(outcome: &Outcome) -> String {
     stat.content.as_ref().map_or_else(String::new, |now| format!("version {}, {} bytes", now.version, now.size))
 }
 
-/// What was deleted because something else came to its place.
+/// The event for an entry that was deleted because a move or copy replaced it.
 fn replaced(command: &Command) -> Option<AuditEvent> {
     let (by, on, detail) = match command {
         Command::Move(moved) => (moved.user, placed(&moved.to), "move"),

@@ -11,7 +11,7 @@ use crate::{ClusterTime, ContentId, Fault, FileId, ReadStore, Store, Table};
 
 /// How long after the latest backup replaced blobs are retained.
 const RETENTION_MS: u64 = 7 * 24 * 60 * 60 * 1000;
-/// A note covers the indexes that are read within this time. Half of it is well above the deadline of a read.
+/// A `NoteBackup` covers the indexes that are read within this time. Half of it is well above the deadline of a read.
 const NOTE_MS: u64 = 60_000;
 
 fn last_backup(store: &dyn ReadStore) -> Result<Option<ClusterTime>, Fault> {

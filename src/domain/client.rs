@@ -66,7 +66,7 @@ record! {
 }
 
 record! {
-    /// What a node knows about the client of a request.
+    /// The address, TLS state and headers of a request's client.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ClientInfo as "client of a request" {
         /// 4 or 16 bytes; empty if it is unknown.
@@ -151,7 +151,7 @@ impl<'a> ClientRequest<'a> {
 #[derive(Clone, Copy, Debug)]
 pub enum RequestOrigin<'a> {
     Client(&'a ClientRequest<'a>),
-    /// They count as met, so a `Deny` applies.
+    /// The client is unknown. The conditions count as met, so a `Deny` applies.
     Unknown,
     /// The user in question is not making a request, like the holder of a lock. A `Deny` with such a condition does not apply.
     Absent,

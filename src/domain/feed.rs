@@ -16,7 +16,7 @@ const MAX_BYTES: u64 = 32 << 20;
 /// Old events that one new event can displace, which bounds the rows of a command.
 const DISPLACED: usize = 4;
 
-/// What changed beside an entry's own row.
+/// Changes of an entry's properties and grants, which are stored outside its row.
 #[derive(Default)]
 struct Touched {
     attributes: bool,

@@ -1,9 +1,8 @@
 //! Request fingerprints: the fields that must match for a request to count as a retry of an earlier one.
 //!
-//! A fingerprint is stored for a day and compared by whatever program runs then, so its bytes are declared, as those of
-//! everything that is stored. They are the command's own, without what differs between two attempts at the same change;
-//! where the command itself is made anew for each attempt, the request has a form of its own. `src/domain/tests/golden/requests.txt`
-//! holds them.
+//! A fingerprint is stored for a day and may be compared by a later release, so its input has a stable encoding, like
+//! all stored data. The input is the command without the fields that vary between attempts. Requests whose command is
+//! rebuilt for each attempt have their own variant. `src/domain/tests/golden/requests.txt` pins the encodings.
 
 use super::command::{NewBlobs, Patch, PatchDraft};
 use super::record::Record;
@@ -12,27 +11,27 @@ use super::terms::{FileRef, NewContent, Policy, SignupMode};
 use super::{BlobId, Command, ContentId, Permission, Proposal, Schema, Sha256, WallTime};
 
 choice! {
-    /// No `Debug`: a signup has a password.
+    /// The part of a request that is hashed into its fingerprint. It has no `Debug`, because it can hold a password.
     #[derive(Clone, PartialEq, Eq)]
     pub enum Asked as "request" {
-        /// A command, without the copies that one attempt has made.
+        /// A command, without the blob ids and receipts of a particular attempt.
         Change(Box<Proposal>) = 1,
-        /// One that was refused before its bytes had come.
+        /// A command that was rejected before its data arrived.
         Refused(Box<Proposal>) = 2,
         Policy(PolicyAsked) = 3,
-        /// The command has a hash with a salt of its own.
+        /// A signup. Its command has a password hash with a fresh salt in each attempt.
         Signup {
             username: String = 1,
             password: String = 2,
             setup_code: Option<String> = 3,
             invite: Option<String> = 4,
         } = 4,
-        /// As a signup's.
+        /// A password change. Its command has a fresh salt too.
         Password {
             old: String = 1,
             new: String = 2,
         } = 5,
-        /// The command has a secret that is sealed anew, and says for how long from then on.
+        /// A new access key. Its command has a freshly sealed secret and a relative lifetime.
         Key {
             name: String = 1,
             bound_to: Option<FileRef> = 2,
@@ -44,7 +43,7 @@ choice! {
             imported_id: Option<String> = 8,
             imported_secret: Option<String> = 9,
         } = 6,
-        /// As for a key.
+        /// A new upload link. Its command varies like that of a key.
         UploadLink {
             name: String = 1,
             folder: Option<FileRef> = 2,
@@ -134,7 +133,7 @@ impl Asked {
         })))
     }
 
-    /// Equal requests have equal bytes, and no others have them.
+    /// The encoding, which is equal exactly for equal requests.
     pub fn bytes(&self) -> Vec<u8> {
         self.to_bytes()
     }

@@ -10,7 +10,7 @@ use crate::rows::{File, Number};
 use crate::tables::{self, Counter, keys};
 use crate::{Fault, Fence, FileId, ReadStore, Schema, Store, Table, Version, WallTime};
 
-/// The least jump when the clock is unusable: five days of ten thousand ids a second.
+/// The minimum jump when the clock is unusable: five days of ten thousand ids a second.
 const BLIND_JUMP: u64 = 1 << 32;
 /// The year 2112. A later reading is taken for a wrong clock, which must not use up the ids.
 const MAX_CLOCK: u64 = MAX_ID / 2;

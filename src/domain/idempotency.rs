@@ -1,11 +1,11 @@
 //! Idempotency records: the stored part of a result, and how the response to a retry is rebuilt from it.
 //!
-//! A repeat hears what the first attempt heard, whatever has become of the entry since. A whole `Stat` for each change
-//! would outweigh the index. But the repeat brings most of it along, since by its fingerprint it is the same request: the
-//! path, the size, the digest, the content type. So the rest is kept. Keeping the entry's id alone and telling what it is
-//! now was considered: that is another answer where the file has moved on, and none where it was deleted.
+//! A retry gets the result of the first attempt, whatever has happened to the entry since. Storing a full `Stat` per
+//! change would take more space than the index. The fingerprint guarantees that a retry supplies the same path, size,
+//! digest and content type, so only the other fields are stored. Storing only the entry's id would give a different
+//! result after a change, and none after a deletion.
 //!
-//! What no user sees comes back as 0: the blob, epochs and copy ids of the replicas, and the deadline of a lock.
+//! Fields that users never see are rebuilt as 0: the blob id, the replicas' epochs and copy ids, and a lock's deadline.
 
 use super::response::{ContentStat, LockStat, ReplicaStat, Stat};
 use super::rows::{Done, Kept, KeptContent, KeptEntry, KeptLock, KeptPlace, ToldContent};
@@ -16,16 +16,16 @@ use super::{
     ReadStore, Rejection, RejectionKind, UserId, tables,
 };
 
-/// What a request says of the entry that it is answered with.
+/// The fields of a result's entry that the request itself supplies.
 struct Said<'a> {
     at: Option<&'a PathRef>,
     content: Option<&'a NewContent>,
-    /// It came with a lock token, so that a lock on the entry is the user's own.
+    /// The request takes a lock or has a lock token, so a lock on the entry is the user's own.
     lock: bool,
 }
 
 impl<'a> Said<'a> {
-    /// Nothing where such a command is not answered with an entry.
+    /// `None` for commands whose result is always stored in full.
     fn by(command: &'a Command) -> Option<Self> {
         Some(match command {
             Command::Mkdir(mkdir) => Self { at: Some(&mkdir.at), content: None, lock: false },
@@ -41,7 +41,7 @@ impl<'a> Said<'a> {
                 };
                 Self { at, content: Some(&update.content), lock: update.lock.is_some() }
             }
-            // What it is named for may stand in the upload alone.
+            // The destination may be recorded only in the upload's row.
             Command::FinishUpload(finish) => {
                 let lock = match &finish.purpose {
                     Some(Purpose::Update { lock, .. }) => lock.is_some(),
@@ -79,23 +79,23 @@ impl<'a> Said<'a> {
     }
 }
 
-/// Whether a request came with the token of what it replaces.
+/// Whether a request has a lock token for the entry that it replaces.
 fn proves(replace: Option<&Replace>) -> bool {
     replace.is_some_and(|replace| replace.lock.is_some())
 }
 
-/// Under which name the completion of an upload is remembered. No client's name and none of a node's begins so.
+/// The key of the idempotency record of an upload's completion. No client or node key has this prefix.
 pub(super) fn completion(upload: ContentId) -> String {
     format!("p:{upload}")
 }
 
-/// Under which name an operation is remembered: a program's and those that its user makes in person are not mistaken for
-/// one another.
+/// The key of an operation's idempotency record. Each access key has its own namespace, separate from that of its
+/// user's sessions.
 pub(super) fn name(key: Option<AccessKey>, id: &str) -> String {
     key.map_or_else(|| id.to_owned(), |key| format!("k:{key}:{id}"))
 }
 
-/// What is kept of an answer to a command of the user.
+/// The stored form of a command's result.
 pub(super) fn keep(answer: &CommandResult, user: UserId, command: &Command) -> Kept {
     let entry = match (answer, Said::by(command)) {
         (Ok(Outcome::Stat(stat)), Some(said)) => keep_entry(stat, user, &said),
@@ -104,7 +104,7 @@ pub(super) fn keep(answer: &CommandResult, user: UserId, command: &Command) -> K
     entry.map_or_else(|| Kept::Whole(answer.clone()), |entry| Kept::Entry(Box::new(entry)))
 }
 
-/// Nothing where it could not be told again.
+/// `None` if the `Stat` could not be rebuilt from the compact form.
 fn keep_entry(stat: &Stat, user: UserId, said: &Said<'_>) -> Option<KeptEntry> {
     if stat.posix.is_some() || stat.lock.as_ref().is_some_and(|lock| lock.shared || !said.lock) {
         return None;
@@ -139,7 +139,7 @@ fn keep_content(content: &ContentStat, said: &Said<'_>) -> KeptContent {
     }
 }
 
-/// The answer to a repeat: `command` is what the repeat asks for.
+/// Rebuilds the result for a retry, whose command is `command`.
 pub(super) fn answer(
     store: &dyn ReadStore,
     user: UserId,
@@ -150,26 +150,26 @@ pub(super) fn answer(
         Kept::Whole(answer) => Ok(answer.clone()),
         Kept::Entry(entry) => {
             let told = Said::by(command).map(|said| tell(store, user, entry, &said)).transpose()?.flatten();
-            // It cannot be: the fingerprint says that it is the same request.
+            // Rebuilding should not fail, because the fingerprint shows that the request is the same.
             Ok(told.map(|stat| Outcome::Stat(Box::new(stat))).ok_or_else(reused))
         }
     }
 }
 
-/// The refusal of an operation's id for another request.
+/// The rejection of an idempotency key that was used for a different request.
 pub(super) fn reused() -> Rejection {
     let detail = "this Idempotency-Key was used for another request: use a new key for each change";
     Rejection { kind: RejectionKind::IdempotencyKeyReused, detail: detail.to_owned() }
 }
 
-/// The refusal of an operation under a name that has run out: what an earlier attempt came to is not known any more.
+/// The rejection of an expired idempotency key. The outcome of any earlier attempt is unknown.
 pub(super) fn forgotten() -> Rejection {
     let detail =
         "the idempotency record of this change has expired: check whether the change was made before you send it again";
     Rejection { kind: RejectionKind::OutcomeUnknown, detail: detail.to_owned() }
 }
 
-/// Nothing where the request does not say what was not kept.
+/// `None` if the request lacks a field that was not stored.
 fn tell(store: &dyn ReadStore, user: UserId, kept: &KeptEntry, said: &Said<'_>) -> Result<Option<Stat>, Fault> {
     let (owner_id, path) = match (&kept.place, said.at) {
         (Some(place), _) => (place.owner, place.path.clone()),
@@ -190,7 +190,7 @@ fn tell(store: &dyn ReadStore, user: UserId, kept: &KeptEntry, said: &Said<'_>) 
             None => return Ok(None),
         },
     };
-    // Accounts keep their names.
+    // Usernames never change, so they need not be stored.
     let mut names = Describer::new(store);
     let lock = match &kept.lock {
         None => None,

@@ -1,7 +1,7 @@
-//! Changes held back over a store that stays as it is.
+//! Buffers changes on top of a read-only store.
 //!
-//! `apply` runs each command in one, so that a rejection leaves nothing behind; `consensus` runs a whole batch in
-//! one over RocksDB (whose Rust binding has no indexed batch) and writes it out as a single `WriteBatch`.
+//! `apply` runs each command in an overlay, so that a rejection changes nothing. `consensus` runs a whole batch in an
+//! overlay over RocksDB (whose Rust binding has no indexed batch) and writes it as a single `WriteBatch`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -11,8 +11,8 @@ use super::{
     store::{CommandWork, Row},
 };
 
-/// How many rows of the base one step of a merged scan reads at most, and at least: a scan for one row should not
-/// go back to the base for every row that was deleted here.
+/// Bounds on the base rows that one step of a merged scan reads. The minimum keeps a scan for one row from querying the
+/// base once per row that the overlay has deleted.
 const MAX_STEP: usize = 1024;
 const MIN_STEP: usize = 16;
 
@@ -95,7 +95,8 @@ impl ReadStore for Overlay<'_> {
                 (Some((base_key, _)), Some((own_key, _))) => {
                     if base_key == *own_key {
                         base.pop_front();
-                        // The own row replaces it; the base may have run dry, so look again.
+                        // The overlay's row replaces the base row. The base buffer may now be empty, so restart the
+                        // loop.
                         if let Some((key, Some(value))) = own.next() {
                             out.push((key.clone(), value.clone()));
                         }

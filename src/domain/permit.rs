@@ -1,5 +1,5 @@
-//! What an S3 request asks of a bucket. It travels with every read and every proposal of that request, so that the request
-//! is authorised on the same state that it reads or changes.
+//! The actions that an S3 request performs on a bucket. The permit accompanies every read and proposal of the request,
+//! so that it is authorised on the same state that it reads or changes.
 
 use super::iam::{Action, Context};
 use super::record::declare::record;

@@ -1,7 +1,7 @@
-//! Which file servers a new file goes to.
+//! Chooses the file servers for new data.
 //!
-//! Pure, and run by the node that takes a write, on the state as it reads it and on what it has in flight itself:
-//! the choice is a matter of balance, and `apply` checks what must hold when the write commits.
+//! These functions are pure. The node that handles a write runs them on its view of the state and its own writes in
+//! flight. The choice only affects balance; `apply` checks the requirements at commit.
 //!
 //! A file must survive the loss of a zone (a rack, a room, a power line) or of a machine. Its copies are therefore spread by
 //! zone, then by machine, then by disk: see [`spread`].
@@ -49,13 +49,13 @@ impl<'a> Location<'a> {
     }
 }
 
-/// What file servers are to have equal parts of.
+/// The measure by which file servers are balanced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LevelBy {
-    /// Each is primary of as many files as any other.
+    /// Every server is the primary of the same number of files.
     #[default]
     Files,
-    /// Each gets files in proportion to its usable space, so that all are full at the same time.
+    /// Every server gets files in proportion to its usable space, so that all are full at the same time.
     Room,
 }
 
@@ -70,7 +70,7 @@ impl LevelBy {
     }
 }
 
-/// A count beside the weight of whoever has it: those with equal parts have the same.
+/// `count` divided by `weight`, in fixed point. Balanced servers have equal loads.
 pub(crate) fn load(count: u64, weight: u64) -> u128 {
     (u128::from(count) << u64::BITS) / u128::from(weight.max(1))
 }
@@ -84,11 +84,11 @@ pub(crate) struct Shares {
 }
 
 impl Shares {
-    /// From the copies and the weight of each server that takes files.
+    /// Takes the number of copies and the weight of each eligible server.
     pub(crate) fn of(servers: impl IntoIterator<Item = (u64, u64)>) -> Self {
         let (mut copies, mut weights, mut largest_weight) = (0_u64, 0_u64, 0);
         for (count, weight) in servers {
-            // One more for each, as in the load of a server that is to get a copy.
+            // Add one per server, because a candidate's load includes the new copy.
             copies = copies.saturating_add(count).saturating_add(1);
             weights = weights.saturating_add(weight);
             largest_weight = largest_weight.max(weight);
@@ -107,7 +107,8 @@ impl Shares {
     }
 }
 
-/// By how many files a server may lead to which small ones go one after the other: a 64th of what it has, and no more than this.
+/// Caps the number of files by which a server that receives consecutive small files may lead. Below the cap, it may
+/// lead by 1/64 of its primaries.
 const MAX_LEAD: u64 = 16;
 
 /// A file server as placement sees it.
@@ -120,9 +121,9 @@ pub struct Candidate {
     pub primaries: u64,
     pub backups: u64,
     pub bytes: u64,
-    /// Bytes it can hold by its own word; 0 where it is not known.
+    /// The capacity in bytes that the server reports; 0 if unknown.
     pub capacity: u64,
-    /// How large its part of the files is to be beside those of others, at least 1.
+    /// The server's relative share of the files; at least 1.
     pub weight: u64,
     pub zone: String,
     pub machine: String,
@@ -146,7 +147,7 @@ impl Candidate {
     }
 }
 
-/// What was placed on a server and is not committed yet.
+/// Copies that were placed on a server and are not committed yet.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct InFlight {
     pub primaries: u64,
@@ -155,19 +156,19 @@ pub struct InFlight {
     pub bytes: u64,
 }
 
-/// The servers for a new file, the primary first; nothing when none is eligible. Fewer than `copies` when there are
-/// too few: a commit with so few is taken only while no more than these are up and not full, else more copies are to
-/// be made.
+/// Chooses the servers for a new file, primary first; `None` if no server is eligible. It may return fewer than
+/// `copies`. Such a commit is accepted only if no more servers than these are up and not full; otherwise more copies
+/// must be made.
 ///
 /// `members` are the servers of the ring, in its order.
 ///
-/// Eligible is who is up, not draining, not full, not in `excluded`, and has room for `size_hint` bytes where its
-/// capacity is known. Among these the one that is primary of the fewest files for its weight becomes the primary (ties:
-/// fewest copies, fewest bytes, lowest id; what is in flight counts), and the backups are its next eligible successors in
-/// the ring, those in other zones and on other machines first. A small server that holds its share of the copies comes last.
+/// A server is eligible if it is up, not draining, not full, not in `excluded`, and has space for `size_hint` bytes or
+/// an unknown capacity. The primary is the eligible server with the fewest primaries for its weight, counting writes in
+/// flight (ties: fewest copies, fewest bytes, lowest id). The backups are its next eligible successors in the ring,
+/// preferring other zones and machines. A small server that already holds its share of the copies comes last.
 ///
-/// `near` is the primary of the small file that was placed before this small one. It is this one's as well while it leads by next to
-/// nothing: what goes to the same servers goes there together, and shares a call and a sync.
+/// `previous_primary` is the primary of the preceding small file. It is chosen again while its lead is small, so that
+/// small files are batched into one call and one sync.
 pub fn choose(
     members: &[Candidate],
     copies: u32,
@@ -210,8 +211,8 @@ pub fn choose(
     Some(spread(located, [], wanted))
 }
 
-/// The first `limit` of `servers` in the order in which they should get copies, given that `taken` have one. Servers keep
-/// their own order within each of these groups:
+/// The first `limit` of `servers` in the order in which they should get copies, given existing copies at `taken`.
+/// Servers keep their own order within each of these groups:
 ///
 /// 1. in a new zone and on a new machine;
 /// 2. on a new machine;

@@ -1,4 +1,5 @@
-//! POSIX attributes, and the terms of the commands that a mount uses. Attributes are stored for clients and never grant access.
+//! POSIX attributes, and the argument types of the commands that a mount uses. Attributes are stored for clients and
+//! never grant access.
 
 use std::ops::Range;
 

@@ -1,11 +1,11 @@
-//! What stands in the log: commands, under whose names, and at which time.
+//! The format of log entries: commands with their idempotency keys, credentials and timestamps.
 //!
-//! One entry holds as many proposals as the leader had before it wrote it. They take effect one after the other, and each
-//! has its own answer.
+//! An entry batches the proposals that the leader had received when it wrote it. They are applied in order, and each
+//! has its own result.
 //!
-//! An entry is framed by the schema of the cluster that wrote it, outside of the strict message, so that a node which
-//! does not know that schema stops before it stores an entry that it cannot read. A leader takes a follower's proposal
-//! into an entry as the bytes that came: nothing is decoded and encoded again, so nothing can be lost on the way.
+//! An entry is prefixed with the cluster's schema, outside the strictly decoded message, so that a node which does not
+//! know that schema stops before it stores an unreadable entry. The leader copies a follower's proposal into the entry
+//! verbatim, so re-encoding cannot lose a field.
 
 use super::command::{Command, Delete, Patch, PatchDraft};
 use super::record::declare::record;
@@ -14,13 +14,14 @@ use super::record::{self, Field, Record, Schema, Wire, Writer, bad};
 use super::terms::Operation;
 use super::{AccessKey, ClientInfo, ClusterTime, Fault, Permit, Sha256, WallTime};
 
-/// The most rows that one entry changes, about: the whole cluster waits while it is applied.
+/// The approximate maximum of rows that one entry changes. The whole cluster waits while it is applied.
 pub const MAX_ROWS: usize = 1000;
-/// What a command of a user changes: the entry, its name, the sums above it, the operation and its end. Mostly less.
+/// A generous estimate of the rows that a user's command changes: the entry, its name, counters above it, the
+/// idempotency record and its expiry.
 const ROWS: usize = 8;
-/// What a command names in so many bytes is another row.
+/// The estimate grows by one row per this many bytes of the proposal.
 const BYTES_OF_ROW: usize = 32;
-/// One path through the tree of a heavily patched file.
+/// The rows of one path through the tree of a heavily patched file.
 const ROWS_OF_RANGE: usize = 60;
 
 record! {
@@ -42,18 +43,17 @@ pub struct Stamped {
 }
 
 record! {
-    /// A command and, for what users send, the name under which it takes effect at most once.
+    /// A command and, for a user's request, the idempotency key under which it takes effect at most once.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Proposal as "proposal" {
         pub operation: Option<Operation> = 1,
-        /// By which a program acts for its user: everything that the command reaches is judged within its bounds. Nothing
-        /// where the user acts in person, or a node.
+        /// The access key of the request, whose scope limits the command. `None` for a logged-in user or a node.
         pub key: Option<AccessKey> = 2,
         /// SHA-256 of the user's login token. The command is refused if that session has ended. `None` for a program or a
         /// node.
         pub session: Option<Sha256> = 3,
-        /// What an S3 request asks of its bucket. The command is refused unless that is still allowed. A proposal with a permit
-        /// and without a key is anonymous.
+        /// The actions that an S3 request performs on its bucket. The command is rejected unless they are still
+        /// allowed. A proposal with a permit and without a key is anonymous.
         pub permit: Option<Box<Permit>> = 4 since Schema::SECOND,
         /// The client of a request outside S3, for the conditions of bucket policies.
         pub client: Option<Box<ClientInfo>> = 5 since Schema::THIRD,
@@ -83,7 +83,7 @@ impl LogEntry {
     }
 
     /// # Errors
-    /// When the bytes are none of ours, or are of a schema that this program does not know: a node must stop there.
+    /// When the bytes are malformed, or use a schema that this release does not know. The node must then stop.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         record::read(unframed(bytes)?).map(|(entry, _)| entry)
     }
@@ -95,10 +95,10 @@ impl Proposal {
         Self { operation: None, key: None, session: None, permit: None, client: None, command }
     }
 
-    /// The bytes in which a node of a cluster with this schema proposes it.
+    /// Encodes the proposal for a cluster with this schema.
     ///
     /// # Errors
-    /// When the cluster does not take it yet, with what to do.
+    /// When the proposal needs a later schema. The message says what to do.
     pub fn encode_for(&self, schema: Schema) -> Result<Vec<u8>, Fault> {
         let mut out = Writer::new(Self::envelope());
         record::Message::write_fields(self, &mut out);
@@ -107,33 +107,33 @@ impl Proposal {
         Ok(bytes)
     }
 
-    /// The bytes in which a follower forwards a proposal to the leader.
+    /// Encodes the proposal for forwarding to the leader.
     pub fn encode(&self) -> Vec<u8> {
         self.to_bytes()
     }
 
     /// # Errors
-    /// When the bytes are no proposal.
+    /// When the bytes are not a valid proposal.
     pub fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         Self::from_bytes(bytes)
     }
 }
 
-/// What a leader knows of a proposal before it goes into an entry.
+/// The properties of a validated proposal that the leader needs for batching.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Admitted {
-    /// The schema that its entry is framed by, at the least.
+    /// The minimum schema in the frame of the proposal's log entry.
     pub schema: Schema,
-    /// How many rows it changes, at the most and about.
+    /// An estimated upper bound of the rows that the proposal changes.
     pub rows: usize,
-    /// Whether it is taken while the disks are nearly full.
+    /// Whether the proposal is accepted while the disks are nearly full.
     pub frees_room: bool,
 }
 
-/// Looks at a proposal as it came, in a cluster with this schema.
+/// Validates an encoded proposal for a cluster with this schema.
 ///
 /// # Errors
-/// When the bytes are no proposal, or one that the cluster does not take yet. Nothing of it may go into the log then.
+/// When the proposal is malformed or needs a later schema. It must not enter the log then.
 pub fn admit(proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
     let (Proposal { command, .. }, needs) = record::read::<Proposal>(Proposal::message_of(proposal)?)?;
     if !matches!(command, Command::RaiseSchema(_)) {
@@ -151,7 +151,7 @@ pub fn admit(proposal: &[u8], schema: Schema) -> Result<Admitted, Fault> {
     Ok(Admitted { schema: schema.max(needs), rows, frees_room })
 }
 
-/// Whether a command changes rows that it does not name, as many as one entry may.
+/// Whether a command can change as many rows as a whole entry may, regardless of its encoded size.
 const fn works_off(command: &Command) -> bool {
     matches!(
         command,
@@ -168,10 +168,10 @@ const fn works_off(command: &Command) -> bool {
     )
 }
 
-/// The log entry for proposals as they came, each of which was admitted, in a cluster with this schema.
+/// Builds a log entry from encoded proposals that have been admitted, for a cluster with this schema.
 ///
 /// # Errors
-/// When one of them is none.
+/// When a proposal is malformed.
 pub fn stamp<'a>(
     at: ClusterTime,
     wall: WallTime,
@@ -198,10 +198,10 @@ fn taken_by(schema: Schema, needs: Schema) -> Result<(), Fault> {
     )))
 }
 
-/// Whether this program can read an entry, by its frame alone.
+/// Checks by an entry's frame alone that this release can read it.
 ///
 /// # Errors
-/// When it cannot, with what to do.
+/// When the frame is malformed or has an unknown schema.
 pub fn check_frame(entry: &[u8]) -> Result<(), Fault> {
     unframed(entry).map(drop)
 }

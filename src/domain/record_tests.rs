@@ -1,5 +1,5 @@
-//! The bytes of each record, held by `src/domain/tests/golden/records.txt`. A line there may be added; one that changes breaks
-//! every disk that was written before. `UPDATE_GOLDEN=1` writes the file anew.
+//! Compares the encoding of each record with `src/domain/tests/golden/records.txt`. Lines may be added there, but
+//! changing a line breaks all existing disks. `UPDATE_GOLDEN=1` regenerates the file.
 
 mod accounts;
 mod backup;
@@ -76,7 +76,7 @@ fn at() -> PathRef {
     PathRef { owner: Some("ada".to_owned()), path: path("/docs/plan") }
 }
 
-/// One that keeps nothing and moves nothing, from before there were extents.
+/// A policy without versions, trash or rebalancing, in the format that predates extents.
 fn old_policy() -> Policy {
     Policy {
         rebalance_percent: 0,

@@ -4,8 +4,8 @@
 //! It judges records against the file servers and the policy. It knows nothing about grace periods, queues or where a new
 //! copy should go; those belong to the planner.
 //!
-//! All answers derive from a [`Margin`], which is computed from the holders of an extent and the number of holders that a
-//! read needs. That number is 1 for copies, so another encoding only has to supply its own holders and number.
+//! All results derive from a [`Margin`], which is computed from the holders of an extent and the number of holders that
+//! a read needs. That number is 1 for copies, so another encoding only has to supply its own holders and number.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -141,7 +141,7 @@ impl RedundancyModel {
         Margin::of_copies(self.holders(&extent.replicas))
     }
 
-    /// The margin that the extent would have if the servers in `away` were gone.
+    /// The margin that the extent would have without the `excluded` servers.
     pub fn margin_without(&self, extent: &Extent, away: &BTreeSet<ServerId>) -> Margin {
         Margin::of_copies(self.holders(&extent.replicas).filter(|server| !away.contains(&server.server_id)))
     }

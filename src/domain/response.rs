@@ -1,4 +1,5 @@
-//! What `apply` and the queries answer. A rejection is a normal, replicated answer; a fault (`store::Fault`) is none.
+//! The results of `apply` and of queries. A rejection is a normal, replicated result; a storage fault (`store::Fault`)
+//! is not.
 
 use super::attributes::Attributes;
 use super::posix::{Inode, Posix};
@@ -10,22 +11,22 @@ use super::{
     Permission, ServerId, Sha256, UserId, Version, WallTime,
 };
 
-/// What a proposal came to.
+/// The result of applying a proposal.
 pub type CommandResult = Result<Outcome, Rejection>;
 
-/// The bytes in which a leader sends an answer to the follower that forwarded the proposal.
+/// Encodes a result, which the leader sends to the follower that forwarded the proposal.
 pub fn encode_answer(answer: &CommandResult) -> Vec<u8> {
     answer.to_bytes()
 }
 
 /// # Errors
-/// When the bytes are none of ours.
+/// When the bytes are not an encoded result.
 pub fn decode_answer(bytes: &[u8]) -> Result<CommandResult, Fault> {
     CommandResult::from_bytes(bytes)
 }
 
 choice! {
-    /// What a command did.
+    /// The result of a successful command.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub enum Outcome as "outcome" {
         Done = 2,
@@ -38,7 +39,7 @@ choice! {
             expires_at: WallTime = 1,
         } = 4,
         Stat(Box<Stat>) = 5,
-        /// To a user, or to a group of that name.
+        /// A share was granted to the user or group `username`.
         Granted {
             file_id: FileId = 1,
             username: String = 2,
@@ -54,16 +55,16 @@ choice! {
             server_id: ServerId = 1,
             epoch: Epoch = 2,
         } = 8,
-        /// How many rows were worked off, and whether more are due.
+        /// The number of rows processed, and whether more are due.
         Progress {
             rows: u32 = 1,
             more: bool = 2,
         } = 9,
-        /// Which changes of a `Rehome` took no effect, by their position.
+        /// The positions of the changes in a `Rehome` that were not applied.
         Rehomed {
             refused: Vec<u32> = 1,
         } = 10,
-        /// How far an upload has come: `offset` is the next byte to be sent.
+        /// The progress of an upload: `offset` is the next byte to be sent.
         Upload {
             upload_id: ContentId = 1,
             offset: u64 = 2,
@@ -93,7 +94,7 @@ choice! {
 }
 
 record! {
-    /// Why a command changed nothing, or a query shows nothing.
+    /// The reason why a command or query was refused.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Rejection as "rejection" {
         pub kind: RejectionKind = 1,
@@ -119,21 +120,22 @@ numbered! {
         TooManyRequests = 11,
         NoFileServer = 12,
         StorageFull = 13,
-        /// A receipt names a copy that does not count (any more): the node heals this by itself (renews the
-        /// receipt or copies anew) and proposes again. Never stored under an operation, never shown to a user.
+        /// A receipt refers to a copy that is not valid. The node renews the receipt or makes a new copy, and proposes
+        /// again. Never stored in an idempotency record, and never shown to a user.
         StaleReceipt = 14,
-        /// A conditional change of the leader's own job met another state. Never stored, never shown.
+        /// A conditional change, such as one by a leader's job, found a different state. Never stored, never shown.
         StaleState = 15,
-        /// The operation's name has run out, and with it what was known of earlier attempts: one of them may have taken
-        /// effect. Never stored.
+        /// The idempotency key has expired together with its record, so an earlier attempt may have taken effect. Never
+        /// stored.
         OutcomeUnknown = 16,
-        /// The cluster is being restored from a backup. Never stored: the same request is right afterwards.
+        /// The cluster is being restored from a backup. Never stored: the same request can succeed afterwards.
         Restoring = 20,
-        /// The owner of the tree has as much as the owner may. Never stored: something may go.
+        /// The quota of the tree's owner is exhausted. Never stored: space may be freed.
         QuotaExceeded = 22,
-        /// What was begun before has to come to its end first, as it was begun.
+        /// A conflicting operation is in progress and must finish first.
         ChangeUnderWay = 30,
-        /// Rows lead nowhere. Never stored: it is no answer to what was asked.
+        /// The index is inconsistent, for example a row refers to a missing row. Never stored: the request is not at
+        /// fault.
         Astray = 21,
         /// A patch would make a file larger than the limit.
         TooLarge = 31,
@@ -141,7 +143,7 @@ numbered! {
 }
 
 impl RejectionKind {
-    /// Whether the outcome is remembered under the operation id.
+    /// Whether the rejection is stored in the operation's idempotency record.
     pub const fn is_final(self) -> bool {
         !matches!(
             self,
@@ -159,7 +161,7 @@ impl RejectionKind {
 }
 
 numbered! {
-    /// What a user may do with an entry.
+    /// A user's access level on an entry.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Access as "access" {
         Read = 1,
@@ -179,10 +181,10 @@ record! {
         pub access: Access = 5,
         pub created_at: WallTime = 6,
         pub modified_at: WallTime = 7,
-        /// Nothing for a directory.
+        /// `None` for a directory.
         pub content: Option<ContentStat> = 8,
         pub lock: Option<LockStat> = 9,
-        /// A directory that goes with the last thing in it.
+        /// The directory was created implicitly, and is removed with its last child.
         pub implicit: bool = 10,
         /// The attributes in effect, if a client has ever set any.
         pub posix: Option<Box<Posix>> = 11 since crate::Schema::SECOND,
@@ -194,15 +196,15 @@ record! {
     pub struct ContentStat as "content" {
         pub version: Version = 1,
         pub size: u64 = 2,
-        /// Nothing where the bytes came in parts.
+        /// `None` if the digest is unknown, as after a multipart upload.
         pub sha256: Option<Sha256> = 3,
         pub content_type: String = 4,
         pub content_id: ContentId = 5,
-        /// How many extents there are.
+        /// The number of extents.
         pub extents: u64 = 6,
-        /// The blob of the first one; 0 in the answer to a repeat.
+        /// The blob of the first extent; 0 in the response to a retry.
         pub blob_id: BlobId = 7,
-        /// Those of the first extent, in its order; the first that counts is the primary.
+        /// The replicas of the first extent, in order. The first valid one is the primary.
         pub replicas: Vec<ReplicaStat> = 8,
         pub attributes: Option<Box<Attributes>> = 9,
     }
@@ -212,7 +214,7 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ReplicaStat as "replica" {
         pub server_id: ServerId = 1,
-        /// 0, as the copy id, in the answer to a repeat.
+        /// The epoch and the copy id are 0 in the response to a retry.
         pub epoch: Epoch = 2,
         pub copy_id: CopyId = 3,
         pub counts: bool = 4,
@@ -225,13 +227,13 @@ record! {
         pub owner: String = 1,
         pub fence: Fence = 2,
         pub expires_at: WallTime = 3,
-        /// The deadline that decides; 0 in the answer to a repeat.
+        /// The authoritative expiry time; 0 in the response to a retry.
         pub deadline: ClusterTime = 4,
-        /// 0 in the answer to a repeat.
+        /// 0 in the response to a retry.
         pub seed: LockSeed = 5,
-        /// Of a directory: how far down it holds.
+        /// The depth of a directory lock; `None` for a file.
         pub depth: Option<Depth> = 6,
-        /// What its holder says of itself; nothing in the answer to a repeat.
+        /// The owner description that the holder supplied; empty in the response to a retry.
         pub note: String = 7,
         /// The holder.
         pub owner_id: UserId = 8,

@@ -1,12 +1,12 @@
-//! Which rows of a backup's index a restore takes over, and what it makes of them.
+//! Selects, decodes and validates the rows that a restore takes from a backup's index.
 //!
-//! An index holds every row, as a node had them. What belongs to the old cluster alone is left out: its name and id, its
-//! servers with the ring, where copies are and which are to go, what is owed, its clock and what ends by it. Logins
-//! and locks are among those, since their time is the old cluster's, and whoever holds one must find out that the
-//! cluster is another; so are remembered operations, which tell of changes that the backup may not have.
+//! A backup's index holds every row. Rows that are specific to the old cluster are skipped: its name and id, servers
+//! and ring, placements, garbage, pending repairs, clock and timers. Sessions and locks are skipped because they expire
+//! in the old cluster's time, and their holders must notice that the cluster has changed. Idempotency records are
+//! skipped because they may describe changes that the backup lacks.
 //!
-//! A row is judged as strictly as a user's request: a folder on a disk is nobody's word, and what gets in here is applied
-//! by all members.
+//! A row is validated as strictly as a user's request, because a backup folder is untrusted input and every node
+//! applies the row.
 
 mod accounts;
 mod schema;
@@ -29,16 +29,16 @@ use super::{
     Version, rules,
 };
 
-/// Ids and fences go on this far above where the backup has them: the old cluster gave some after the backup, and one
-/// that comes again would make a late lock holder, or an etag, mean something else. Five days of a cluster that does
-/// nothing but give ten thousand a second; two million restores in a row fit below what JSON numbers hold.
+/// Ids and fences continue this far above the backup's values. The old cluster issued more after the backup, and
+/// reusing one would make an old lock token or ETag match something else. The gap covers five days at 10,000 ids per
+/// second, and two million successive restores stay within the exact range of JSON numbers.
 pub const GAP: u64 = 1 << 32;
 
-/// What everybody is told until a restore has ended.
+/// The error message for requests during a restore.
 pub const RESTORING: &str =
     "the cluster is being restored from a backup and is not available yet: try again when the restore has finished";
 
-/// The longest time that something of a backup can have left: ten years.
+/// Maximum remaining lifetime of a restored item: ten years.
 pub(crate) const MAX_LEFT_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// The tables whose rows a restore sends, in this order: a row follows the rows that it refers to. Contents precede them all.
@@ -61,40 +61,40 @@ pub const TABLES: [Table; 16] = [
     Table::AccessKeys,
 ];
 
-/// What a row of an index is to a restore.
+/// A row of a backup's index, decoded for a restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Piece {
-    /// Given again with its bytes, which are stored anew, and before whatever names it.
+    /// Restored together with its data, before any row that references it.
     Content(ContentId, Box<Content>),
     Entry(Box<Entry>),
-    /// After its entry, as is what is in the trash.
+    /// Versions and trash rows are restored after their entry.
     Version(FileId, Box<OldVersion>),
     Trash((UserId, ClusterTime, FileId), Box<Trashed>),
-    /// The bounds alone: the sums follow.
+    /// Only the limits are restored; the totals are recomputed.
     Usage(UserId, Usage),
-    /// After its entry.
+    /// Restored after its entry.
     Property(FileId, String, String),
-    /// After its directory.
+    /// Restored after its directory.
     Retention(FileId, Retention),
-    /// After its directory.
+    /// Restored after its directory.
     Bucket(FileId, Box<Bucket>),
-    /// After its bucket, as is a name.
+    /// Documents and names are restored after their bucket.
     BucketDocument(FileId, Box<BucketDocument>),
     BucketName(String, PublishedName),
     PublicAccessBlock(PublicAccessBlock),
     Notifications(UserId, FileId, Notifications),
     User(User),
-    /// After its members.
+    /// Restored after its members.
     Group(GroupId, Box<Group>),
-    /// To a user or a group.
+    /// A grant to a user or a group.
     Grant(Grant),
-    /// After its user. It opens nothing where its secret cannot be read by the new cluster's own.
+    /// Restored after its user. The key is unusable if the new cluster cannot decrypt its secret.
     Key(AccessKey, Box<ProgramKey>),
     Policy(Policy),
     NextFileId(u64),
     NextUserId(u64),
     Fence(u64),
-    /// It is left out, or follows from the others.
+    /// The row is skipped, or rebuilt from other rows.
     Left,
 }
 
@@ -221,15 +221,15 @@ pub fn piece(table: Table, key: &[u8], value: &[u8]) -> Result<Piece, Fault> {
     })
 }
 
-/// Says which extents belong to a backup: those of contents that something names, and of their pieces. What is still being
-/// sent does not, nor what is dead and waits to be reaped.
+/// Selects the extents that belong in a backup: those of referenced contents and of their pieces. Unfinished uploads
+/// and dead contents are excluded.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BackedUp {
     last: Option<(ContentId, Option<ContentId>)>,
 }
 
 impl BackedUp {
-    /// The extent that a row has, with the id of its content, or of the content of pieces that it is in.
+    /// The extent stored in a row, with the id of its content or of the multipart content that contains it.
     ///
     /// # Errors
     /// When the row cannot be read.
@@ -268,7 +268,7 @@ impl BackedUp {
     }
 }
 
-/// Whether a content is one of those that a backup has, by its row. One that is a piece is in another.
+/// Whether a backup includes the content in this row. A piece counts only as part of its multipart content.
 ///
 /// # Errors
 /// When a row cannot be read.
@@ -277,8 +277,8 @@ pub fn is_backed_up(store: &dyn ReadStore, value: &[u8]) -> Result<bool, Fault> 
     Ok(content.part_of.is_none() && tables::is_kept(store, &content)?)
 }
 
-/// The blobs of a content, in the order of its bytes, by its row; `None` if it does not belong to a backup, or is a
-/// node of a patched content, which is restored as a row.
+/// The blobs of the content in this row, in byte order; `None` if it does not belong to a backup, or is a node of a
+/// patched content, which is restored as a row.
 ///
 /// # Errors
 /// When a row cannot be read.
@@ -310,7 +310,7 @@ fn list_blobs(store: &dyn ReadStore, id: ContentId, layout: Layout, blobs: &mut 
             from = last.offset.saturating_add(1);
             for (_, piece) in &page {
                 match tables::content(store, piece.content_id)?.map(|content| content.layout) {
-                    // None is made of pieces itself.
+                    // Pieces do not nest.
                     None | Some(Layout::Pieces(_)) => {}
                     Some(layout) => list_blobs(store, piece.content_id, layout, blobs)?,
                 }
@@ -320,7 +320,7 @@ fn list_blobs(store: &dyn ReadStore, id: ContentId, layout: Layout, blobs: &mut 
     Ok(())
 }
 
-/// The size and the digest of a content, by its row.
+/// The size and the digest of the content in this row.
 ///
 /// # Errors
 /// When the row cannot be read.
@@ -366,14 +366,14 @@ fn fit(holds: bool, what: &str) -> Result<(), Stop> {
     if holds { Ok(()) } else { Err(unfit(what)) }
 }
 
-/// Where a counter of the backup goes on.
+/// The value from which a counter of the backup continues.
 pub(crate) fn beyond(store: &dyn ReadStore, number: u64) -> Result<u64, Stop> {
     fit(number <= MAX_ID, "a counter is out of range")?;
     // The floor that ends the restore replaces the gap, which could put the counter ahead of the clock.
     Ok(if super::id_floor::is_supported(store)? { number } else { number.saturating_add(GAP) })
 }
 
-/// What can be told from the row alone.
+/// Validates an entry without reading other rows.
 pub(crate) fn check_entry(entry: &Entry) -> Result<(), Stop> {
     fit(is_file_id(entry.file_id), "an entry has an invalid id")?;
     fit((1..=MAX_ID).contains(&entry.owner.0), "an entry's owner has an invalid id")?;
@@ -414,14 +414,14 @@ pub(crate) fn check_grant(grant: &Grant) -> Result<(), Stop> {
     fit(named, "a share refers to an invalid account or file")
 }
 
-/// Nothing but an account's own root is its root: whoever came in elsewhere could change what others hold, or what is
-/// being removed.
+/// An account's root must be a root directory that it owns. Otherwise the user could change other users' entries, or
+/// entries that are being removed.
 pub(crate) fn check_root(user: &User, root: Option<&Entry>) -> Result<(), Stop> {
     let holds = root.is_some_and(|root| root.is_directory() && root.parent == NO_PARENT && root.owner == user.user_id);
     fit(holds, "an account has no root directory of its own")
 }
 
-/// What is told by the entry that an entry is in, where that has come.
+/// Validates an entry against its parent, once that is restored.
 pub(crate) fn check_parent(entry: &Entry, parent: &Entry) -> Result<(), Stop> {
     fit(
         parent.is_directory() && parent.owner == entry.owner,
@@ -429,13 +429,13 @@ pub(crate) fn check_parent(entry: &Entry, parent: &Entry) -> Result<(), Stop> {
     )
 }
 
-/// What can be told of a content from its row alone.
+/// Validates a content without reading other rows.
 pub(crate) fn check_content(content: &Content) -> Result<(), Stop> {
     let whole = content.state == ContentState::Sealed && content.part_of.is_none();
     fit(whole, "a content is deleted, incomplete, or part of another content")
 }
 
-/// Whether a version is what its content is.
+/// Checks that a version has the size and digest of its content.
 pub(crate) fn check_named(file: &FileVersion, content: &Content) -> Result<(), Stop> {
     let same = content.fits(file.size, file.sha256.or(content.sha256()));
     fit(same, "a file and its content differ in size or digest")
@@ -452,7 +452,7 @@ pub(crate) fn check_version(old: &OldVersion, file: &File) -> Result<(), Stop> {
     rules::check_described(&old.file)
 }
 
-/// Whether a row may be the directory's own.
+/// Checks that a retention row is valid and refers to a directory of its owner.
 pub(crate) fn check_retention(row: &Retention, entry: Option<&Entry>) -> Result<(), Stop> {
     let directory = entry.is_some_and(|entry| entry.is_directory() && entry.owner == row.owner);
     fit(directory && !row.is_empty(), "a retention rule is empty, or does not refer to a directory of its owner")?;

@@ -1,7 +1,7 @@
 //! Rows that one command has read already.
 //!
-//! A command is made of steps, and several of them look at the same rows: who asks, which server has a copy. Each step
-//! asks for what it needs, and none has to hand its rows to the next; the storage is asked once.
+//! Several steps of a command read the same rows, such as the caller's account or a file server. With this cache each
+//! step reads what it needs without passing rows along, and the storage is read only once.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -13,7 +13,8 @@ use super::{
 
 type Rows = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
-/// Reads of a store that stays as it is. It lasts for one command, which reads a few thousand rows at the most.
+/// Caches the point reads of a store that does not change. It lasts for one command, which reads at most a few thousand
+/// rows.
 pub(crate) struct Seen<'a> {
     base: &'a dyn ReadStore,
     rows: RefCell<BTreeMap<Table, Rows>>,

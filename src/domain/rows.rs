@@ -1,4 +1,4 @@
-//! The rows of the tables, each declared with its bytes. `tables` has their keys.
+//! The row types of the tables, each declared with its encoding. `tables` defines their keys.
 
 mod accounts;
 mod audit;
@@ -60,10 +60,10 @@ use super::{
 
 /// The parent of a user's root directory: there is none.
 pub const NO_PARENT: FileId = FileId(0);
-/// The parent of what was removed as a whole and waits to be reaped. It has no entry of its own, so nothing that
-/// starts from a root or asks for an entry can arrive there.
+/// The parent of permanently deleted subtrees that wait to be reaped. It has no entry, so no lookup by path or id can
+/// reach them.
 pub const DOOMED: FileId = FileId(1);
-/// The parent of what its owner deleted and may have back. It has no entry of its own either.
+/// The parent of entries in the trash. It has no entry either.
 pub const BIN: FileId = FileId(u64::MAX);
 /// The first id that an entry may get.
 pub const FIRST_FILE_ID: u64 = 2;
@@ -76,17 +76,16 @@ record! {
         pub parent: FileId = 2,
         /// Empty for a root directory.
         pub name: String = 3,
-        /// Whose tree it is in. Moves stay inside one tree, so this never changes.
+        /// The owner of the tree. Moves stay inside one tree, so they never change this.
         pub owner: UserId = 4,
         pub created_at: WallTime = 5,
         /// For a directory: when it was created, or last stored as an S3 folder object. Changes to its children do not update
         /// this, because then all writers of one directory would write one row.
         pub modified_at: WallTime = 6,
         pub kind: EntryKind = choice,
-        /// What there is of it in `Properties`; nothing for none.
+        /// The totals of the entry's rows in `Properties`; `None` if it has none.
         pub properties: Option<PropertySum> = 18,
-        /// Of a directory that nobody has asked for: it was made because something came below it, and goes with the last of
-        /// that.
+        /// The directory was created automatically as a parent, and is removed with its last child.
         pub implicit: bool = 19,
         /// An implicit directory that becomes an ordinary one when it is emptied. Until then S3 lists no object for it.
         pub stays: bool = 20 since super::Schema::SECOND,
@@ -97,7 +96,7 @@ record! {
         pub deleted: bool = 22 since super::Schema::SECOND,
         /// How often it has moved to `DeletedNames`. Each time ends the access keys and links that are bound to it.
         pub deletions: u64 = 23 since super::Schema::SECOND,
-        /// As a client last set them. [`Entry::posix()`] has the attributes in effect.
+        /// The attributes that a client last set. [`Entry::posix()`] has the attributes in effect.
         pub posix: Option<Box<super::posix::Posix>> = 24 since super::Schema::SECOND,
         /// When it was last moved, renamed or restored from the trash. Lifecycle rules count its age, and that of everything
         /// below it, from no earlier than this.
@@ -114,9 +113,8 @@ choice! {
 }
 
 record! {
-    /// How far the deepest path below a directory may reach, seen from the directory. It never shrinks, so it is an upper
-    /// bound: a move needs it to keep every path below the moved directory within `MAX_COMPONENTS` and `MAX_PATH_BYTES`
-    /// without walking what may be a million entries.
+    /// An upper bound on the depth and length of the paths below a directory, relative to it. It never shrinks. A move
+    /// uses it to keep every path within `MAX_COMPONENTS` and `MAX_PATH_BYTES` without walking the subtree.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
     pub struct Span as "span" {
         /// Components below the directory.
@@ -127,12 +125,12 @@ record! {
 }
 
 record! {
-    /// How much a directory holds. An empty one has no row.
+    /// The numbers of a directory's children. An empty directory has no row.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub(crate) struct Children as "number of children" {
-        /// Names in it.
+        /// All live children.
         pub(crate) all: u64 = 1,
-        /// Those of them that stand in `Names` because they lead to files.
+        /// The children in `Names`: files, and directories that contain files.
         pub(crate) filled: u64 = 2,
         /// Its names in `DeletedNames`, which `all` does not include.
         pub(crate) deleted: u64 = 3 since super::Schema::SECOND,
@@ -142,7 +140,7 @@ record! {
 }
 
 impl Children {
-    /// Whether some name in it leads to no file.
+    /// Whether any child is a directory without files.
     pub(crate) fn any_bare(self) -> bool {
         self.all > self.filled
     }
@@ -181,33 +179,34 @@ record! {
         pub admin: bool = 4,
         pub root: FileId = 5,
         pub created_at: WallTime = 6,
-        /// Nobody acts as the user: no session holds, and none is opened.
+        /// The account cannot be used: its sessions are invalid, and logins are refused.
         pub disabled: bool = 7,
-        /// By which the user sets a password, once.
+        /// A code with which the user can set a password once.
         pub code: Option<OneTimeCode> = 8,
-        /// Who the user is to an issuer, who lets the user in as well.
+        /// The linked identity at an identity provider, with which the user can also log in.
         pub identity: Option<Identity> = 9,
-        /// The account is an admin's because the issuer says so, and for no longer than it does.
+        /// The admin role comes from the identity provider's claim, and ends with it.
         pub admin_by_issuer: bool = 10,
-        /// What strangers share with the user waits until the user has accepted it.
+        /// Shares from unrelated users stay pending until this user accepts them.
         pub asks_first: bool = 11,
-        /// Of an account that a stranger made: when it is looked at, and goes where it has nothing. Nothing once it had.
+        /// For an account from an open signup: when it is removed if it is still unused. `None` once it has been found
+        /// in use.
         pub unused_until: Option<ClusterTime> = 12,
     }
 }
 
 record! {
-    /// A login.
+    /// A login session.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Token as "session" {
         pub user: UserId = 1,
         pub expires_at: ClusterTime = 2,
         pub wall_expires_at: WallTime = 3,
         pub wall_created_at: WallTime = 10,
-        /// When it was used last, to the hour.
+        /// The time of last use, accurate to an hour.
         pub seen_at: ClusterTime = 11,
         pub wall_seen_at: WallTime = 12,
-        /// The address that it was opened from, and what the client called itself: for its user to see.
+        /// The client's address and user agent at login, for display to the user.
         pub from: String = 13,
         pub agent: String = 14,
     }
@@ -223,12 +222,12 @@ record! {
         pub ttl_ms: u64 = 4,
         pub expires_at: ClusterTime = 5,
         pub wall_expires_at: WallTime = 6,
-        /// Whose tree the entry is in.
+        /// The owner of the tree that contains the entry.
         pub tree: UserId = 7,
         pub seed: LockSeed = 8,
-        /// Of a directory: how far down it holds.
+        /// The depth of a directory lock; `None` for a file.
         pub depth: Option<Depth> = 9,
-        /// What its holder says of itself.
+        /// The owner description that the holder supplied.
         pub note: String = 10,
         /// Other shared locks may cover the same entry, and the holder of any of them may write.
         pub shared: bool = 11 since super::Schema::SECOND,
@@ -244,7 +243,7 @@ single! {
 }
 
 record! {
-    /// What `Bootstrap` fixed.
+    /// The cluster's identity, set by `Bootstrap`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ClusterInfo as "cluster" {
         pub cluster_id: ClusterId = 1,
@@ -253,23 +252,23 @@ record! {
 }
 
 record! {
-    /// What a cluster was made from, where it was made from a backup.
+    /// The source and progress of the restore, in a cluster that was created from a backup.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Restore as "restore" {
         /// SHA-256 of the backup's index.
         pub backup: Sha256 = 1,
-        /// How many came so far.
+        /// The number of rows restored so far, as in the other counters.
         pub entries: u64 = 2,
         pub users: u64 = 3,
         pub grants: u64 = 4,
-        /// All came: the cluster is in service.
+        /// The restore has finished and the cluster is in service.
         pub done: bool = 5,
         pub contents: u64 = 6,
-        /// Contents that nothing names yet.
+        /// Contents that no row references yet.
         pub unnamed: u64 = 7,
         pub versions: u64 = 8,
         pub trash: u64 = 9,
-        /// Directories with values of their own.
+        /// Directories with their own retention settings.
         pub retentions: u64 = 20,
         pub properties: u64 = 21,
         /// Access keys.
@@ -290,13 +289,13 @@ impl Restore {
     }
 }
 
-/// A grant, from the side of its user, or of its group.
+/// A permission on an entry, granted to a user or a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
     pub user: UserId,
     pub file_id: FileId,
     pub permission: Permission,
-    /// It gives nothing until its user has accepted it. Never of a group.
+    /// The grant has no effect until its user accepts it. Never set for a group.
     pub waits: bool,
 }
 
@@ -322,13 +321,13 @@ single! {
 }
 
 single! {
-    /// A key of another table: how far a job has come.
+    /// A job's position, as a key of another table.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub(crate) struct Cursor(pub(crate) Vec<u8>) as "cursor"
 }
 
 record! {
-    /// A row that is in itself all that there is to know.
+    /// The value of a row whose key holds all the information.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub(crate) struct Nothing as "mark" {}
 }

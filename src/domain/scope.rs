@@ -1,21 +1,21 @@
-//! Within what bounds a program acts for its user.
+//! The restrictions under which an access key acts for its user.
 //!
-//! The store that a command or a query runs over tells them (`ReadStore::scope`), and the rules judge by them where they
-//! judge everybody's rights. So whatever is added here is within the bounds without a word of its own. Each handler could
-//! compare paths instead; the next one would forget to.
+//! The store of a command or query supplies the scope (`ReadStore::scope`), and the rules apply it together with all
+//! other permissions. New commands and queries therefore obey it automatically, whereas a path check in each handler
+//! could be forgotten.
 
 use super::response::Access;
 use super::store::{CommandWork, Row};
 use super::{AccessKey, ClientRequest, Fault, FileId, Permission, ReadStore, RequestOrigin, Table, UserId};
 
-/// What an access key lets a program do.
+/// The permissions of a request that is made with an access key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scope {
     pub key: AccessKey,
-    /// Whose it is. It reaches nothing that this user does not.
+    /// The key's user. The key never has more access than this user.
     pub user: UserId,
-    /// It reaches this file, or this directory and what is below it, wherever it is moved; nothing where it reaches all that
-    /// its user does.
+    /// The file or subtree to which the key is restricted, wherever it is moved. `None` if the key covers everything
+    /// that its user can access.
     pub bound_to: Option<FileId>,
     pub permission: Permission,
     /// The key is an upload link: it creates files in `bound_to` within the link's limits, and changes nothing else.
@@ -51,12 +51,12 @@ impl Scope {
         self.author != self.user
     }
 
-    /// Whether it reaches, for this user, what is in all of these directories.
+    /// Whether the scope belongs to `user` and covers an entry with these ancestors.
     pub(crate) fn holds(&self, user: UserId, above: &[FileId]) -> bool {
         self.user == user && self.bound_to.is_none_or(|top| above.contains(&top))
     }
 
-    /// What it leaves of its user's right. It never is the owner's own.
+    /// Caps the user's access at the key's permission. A key never has owner access.
     pub(crate) fn limit(&self, access: Access) -> Access {
         match self.permission {
             Permission::Read => Access::Read,
@@ -65,7 +65,7 @@ impl Scope {
     }
 }
 
-/// A store as it is to whoever acts within a scope.
+/// A store that carries the scope and origin of a request.
 pub struct Scoped<'a> {
     store: &'a dyn ReadStore,
     scope: Option<Scope>,
@@ -83,12 +83,12 @@ impl<'a> Scoped<'a> {
         Self { store, scope, origin: client.map_or(RequestOrigin::Unknown, RequestOrigin::Client) }
     }
 
-    /// To judge what a user who did not send this request may do from somewhere.
+    /// A view for checking the rights of a user who did not send this request, independently of any connection.
     pub(crate) fn for_absent_user(store: &'a dyn ReadStore) -> Self {
         Self { store, scope: None, origin: RequestOrigin::Absent }
     }
 
-    /// Without any bounds: to judge what others may do, or the user of a key in person.
+    /// A view without a scope, for checking the rights of other users, or the full rights of the key's user.
     pub(crate) fn whole(store: &'a dyn ReadStore) -> Self {
         Self { store, scope: None, origin: store.origin() }
     }

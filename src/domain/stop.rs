@@ -1,10 +1,11 @@
-//! Why a rule did not come to its end: `?` carries both kinds, and `settle` parts them again.
+//! The error type of rules. It lets `?` propagate both rejections and storage faults, and `split_rejection` separates
+//! them again.
 
 use super::{Fault, Rejection, RejectionKind};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// An answer.
+    /// The request is refused, which is a normal result.
     Rejected(Rejection),
     /// The storage is broken.
     Fault(Fault),
@@ -21,8 +22,8 @@ pub(crate) fn reject(kind: RejectionKind, detail: impl Into<String>) -> Stop {
     Stop::Rejected(Rejection { kind, detail: detail.into() })
 }
 
-/// The refusal to go by rows that lead nowhere. The disk is well, since the rows were read, and each node has the same;
-/// so the one who asks is refused and the cluster goes on.
+/// The rejection for an inconsistent index. It is not a storage fault: the rows were readable and every node has the
+/// same ones, so only this request fails and the cluster continues.
 pub(crate) fn astray(what: impl std::fmt::Display) -> Stop {
     reject(
         RejectionKind::Astray,
@@ -30,7 +31,7 @@ pub(crate) fn astray(what: impl std::fmt::Display) -> Stop {
     )
 }
 
-/// Refuses unless `holds`.
+/// Refuses unless `condition` is true.
 pub(crate) fn require(holds: bool, kind: RejectionKind, detail: &str) -> Result<(), Stop> {
     if holds { Ok(()) } else { Err(reject(kind, detail)) }
 }

@@ -39,7 +39,7 @@ macro_rules! tables {
 tables! {
     /// file_id → entry
     Entries = "entries",
-    /// parent file_id, name → file_id: files, directories with a file somewhere below, and what is in the trash
+    /// parent file_id, name → file_id: files, directories with a file somewhere below, and entries in the trash
     Names = "names",
     /// server_id, blob_id → content_id, offset, copy_id
     Placements = "placements",
@@ -47,11 +47,11 @@ tables! {
     Servers = "servers",
     /// one row: the order of the server_ids (see `tables::ring`)
     Ring = "ring",
-    /// priority, content_id, offset → why
+    /// priority, content_id, offset → reason for the repair
     Repairs = "repairs",
-    /// reason → cursor
+    /// kind of sweep → progress
     Sweeps = "sweeps",
-    /// server_id, blob_id, copy_id → since when, deleted when
+    /// server_id, blob_id, copy_id → times of listing and of deletion
     Garbage = "garbage",
     /// user_id → user
     Users = "users",
@@ -69,59 +69,59 @@ tables! {
     Locks = "locks",
     /// user_id, fence → file_id
     LocksByOwner = "locks_by_owner",
-    /// owner of the tree, file_id → nothing: what is locked in a tree
+    /// owner of the tree, file_id → nothing: the locked entries of each tree
     LocksByTree = "locks_by_tree",
-    /// file_id of a locked directory → how far down that holds
+    /// file_id of a locked directory → lock depth
     LockedDirectories = "locked_directories",
     /// user_id, operation id → fingerprint, outcome
     Operations = "operations",
-    /// class, cluster time, key → nothing: what `Expire` works through
+    /// class, cluster time, key → nothing, or the idempotency record of a node-generated key: the queue of `Expire`
     Expiries = "expiries",
     /// one row
     Policy = "policy",
     /// schema version, next ids, counters, and the marks that `consensus` keeps (its keys start with `raft.`)
     Meta = "meta",
-    /// hold_id → when it ends
+    /// hold_id → start and expiry times
     Holds = "holds",
     /// parent file_id, name → file_id: directories without a file anywhere below, which are not in `Names`
     Bare = "bare",
     /// file_id of a directory → how many names it holds, and how many of them lead to files
     Children = "children",
-    /// content_id → what names it, and its extent where it has one
+    /// content_id → reference count and layout, including the extent if there is only one
     Contents = "contents",
     /// content_id, offset → extent
     Extents = "extents",
-    /// due when, content_id → nothing: contents that nothing names, with extents left
+    /// due time, content_id → reaping progress: unreferenced contents that still have extents
     Dead = "dead",
-    /// file_id, version (the newest first) → what the file was
+    /// file_id, version (the newest first) → old version
     Versions = "versions",
-    /// owner, deleted when, file_id → what the entry was
+    /// owner, deletion time, file_id → former path and expiry time
     Trash = "trash",
-    /// user_id → sums and bounds
+    /// user_id → usage and quota
     Usage = "usage",
-    /// user_id, content_id → how far an upload has come, and what it becomes
+    /// user_id, content_id → progress and destination of an upload
     Uploads = "uploads",
-    /// content_id, user_id → until when what is being read is kept
+    /// content_id, user_id → expiry time of a reader's pin
     Pins = "pins",
-    /// file_id of a directory → its own values
+    /// file_id of a directory → its retention settings
     Retention = "retention",
     /// file_id, name → value
     Properties = "properties",
     /// UUID of a file server → its key
     MemberKeys = "member_keys",
-    /// upload_id, number → content_id, size, digest: the parts of uploads under way
+    /// upload_id, number → content_id, size, digest: the parts of unfinished uploads
     Parts = "parts",
-    /// content_id, offset → content_id, size: what contents that came in parts are made of
+    /// content_id, offset → content_id, size: the pieces of multipart contents
     Pieces = "pieces",
     /// user_id, SHA-256 of a login token → nothing: which sessions a user has
     Sessions = "sessions",
-    /// number → who did what
+    /// sequence number → audit record
     Audit = "audit",
-    /// user_id of an account that is being removed → its heir, how far that is
+    /// user_id of an account that is being removed → heir and progress
     Removals = "removals",
-    /// SHA-256 of an invitation → who made it, until when
+    /// SHA-256 of an invitation → creator and expiry time
     Invites = "invites",
-    /// access key → whose it is, what it lets a program do, its sealed secret
+    /// access key → user, scope and encrypted secret
     AccessKeys = "access_keys",
     /// user_id, access key → nothing: which keys a user has
     AccessKeysByUser = "access_keys_by_user",
@@ -143,7 +143,7 @@ tables! {
     Feeds = "feeds",
     /// user_id, number → event
     Events = "events",
-    /// user_id, file_id of a bucket → notification rules, and how far each target has come
+    /// user_id, file_id of a bucket → notification rules, and each target's delivery position
     Notifications = "notifications",
     /// file_id → when it was last patched: the files that await compaction or a digest
     Patched = "patched",
@@ -195,14 +195,15 @@ impl Table {
         }
     }
 
-    /// Whether commands read the same few of its rows again and again: who acts, where, and what that user has.
+    /// Whether commands read the same few rows of the table repeatedly, such as the caller's account, directories and
+    /// usage.
     pub const fn is_read_again(self) -> bool {
         use Table::*;
         matches!(self, Users | Tokens | AccessKeys | GroupsOf | Usage | Entries | Children | Feeds)
     }
 
-    /// Whether it has few rows whatever the cluster holds: as many as there are file servers, or a few thousand. They are
-    /// held in memory, so reading them costs a command next to nothing.
+    /// Whether the table stays small in any cluster: one row per file server, or a few thousand rows. Such tables are
+    /// held in memory, so reads are nearly free.
     pub const fn is_small(self) -> bool {
         use Table::*;
         matches!(
@@ -222,7 +223,7 @@ impl Table {
     }
 }
 
-/// A table by its name on disk.
+/// A table is encoded as its name on disk.
 impl Value for Table {
     const WIRE: Wire = Wire::Bytes;
 
@@ -269,8 +270,8 @@ pub trait ReadStore {
     /// When the storage fails.
     fn scan(&self, table: Table, from: &[u8], to: Option<&[u8]>, limit: usize) -> Result<Vec<Row>, Fault>;
 
-    /// Within what bounds whoever asks may act: those of an access key. Nothing where a user acts in person, or nobody
-    /// does. A store over another one says what that says: there is no default, so that none forgets it.
+    /// The scope of the caller's access key; `None` for a logged-in user or a background job. A wrapper must forward
+    /// it, and there is no default so that none can forget to.
     fn scope(&self) -> Option<&Scope>;
 
     /// The work of the command that is being applied; `None` in a query. A wrapper used in a command must forward it.
@@ -279,7 +280,7 @@ pub trait ReadStore {
         None
     }
 
-    /// Where the request comes from. A store over another one forwards this; with the default, every conditional `Deny` applies.
+    /// The origin of the request. A wrapper must forward it; with the default, every conditional `Deny` applies.
     #[doc(hidden)]
     fn origin(&self) -> RequestOrigin<'_> {
         RequestOrigin::Unknown
@@ -292,7 +293,7 @@ pub trait Store: ReadStore {
     /// When the storage fails.
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), Fault>;
 
-    /// Deleting what is not there is no error.
+    /// Deleting a missing key is not an error.
     ///
     /// # Errors
     /// When the storage fails.

@@ -1,4 +1,4 @@
-//! The words that commands are made of: how a request names things, and what it brings.
+//! The argument types of commands: references to files, preconditions, new contents and the policy.
 
 use super::attributes::{Acl, Attributes, RetainUntil, Tags};
 use super::record::declare::{choice, numbered, record};
@@ -8,8 +8,8 @@ use super::{
 };
 
 record! {
-    /// A client's name for one change, with the fingerprint of its request: the same name with another
-    /// fingerprint is refused.
+    /// The idempotency key of one change, with the fingerprint of its request. Reusing the key with another fingerprint
+    /// is refused.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Operation as "operation" {
         pub user: UserId = 1,
@@ -18,12 +18,11 @@ record! {
         pub fingerprint: Sha256 = 3,
         /// The address that the request came from, for the audit. At most 64 bytes.
         pub from: String = 5,
-        /// Tokens of locks that the request shows. They open what is locked. From schema 2, nothing is written, created or
-        /// moved if one of these locks has ended.
+        /// The lock tokens that the request presents, which allow it to change locked entries. From schema 2, nothing
+        /// is written, created or moved if one of these locks has ended.
         pub shown: Vec<LockProof> = 6,
-        /// The cluster time at which its outcome is forgotten, where a node made the name: each of that node's own retries
-        /// says the same, and nobody else knows the name. Nothing for a name that somebody may come back with, which is
-        /// remembered for as long as the policy says.
+        /// The expiry time of a node-generated key's record. Only that node knows the key, and all its retries send the
+        /// same time. `None` for a client's key, whose record lives as long as the policy specifies.
         pub until: Option<ClusterTime> = 7,
         /// Directories that the change creates on the way to its path stay when they become empty. False for S3, whose
         /// prefixes exist only while they contain something.
@@ -60,7 +59,7 @@ record! {
 }
 
 record! {
-    /// A lock that somebody takes.
+    /// The parameters of a requested lock.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct NewLock as "new lock" {
         /// 1,000 to 3,600,000.
@@ -68,9 +67,9 @@ record! {
         /// SHA-256 of the token's mac.
         pub mac_hash: Sha256 = 2,
         pub seed: LockSeed = 3,
-        /// Of a directory; a file has nothing below it.
+        /// Applies only to a directory.
         pub depth: Depth = 4,
-        /// What its holder says of itself, for others to see. At most 1,024 bytes.
+        /// The holder's owner description, which other users can see. At most 1,024 bytes.
         pub note: String = 5,
         /// Other shared locks may cover the same entry, and the holder of any of them may write.
         pub shared: bool = 6 since super::Schema::SECOND,
@@ -78,30 +77,30 @@ record! {
 }
 
 impl NewLock {
-    /// One for all that there is below, of somebody who says nothing.
+    /// An exclusive, depth-infinity lock without an owner description.
     pub const fn plain(ttl_ms: u64, mac_hash: Sha256) -> Self {
         Self { ttl_ms, mac_hash, seed: LockSeed(0), depth: Depth::Infinity, note: String::new(), shared: false }
     }
 }
 
 record! {
-    /// What an entry must be at for a change to take effect.
+    /// The version that an entry must have for a change to take effect.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Precondition as "precondition" {
-        /// `If-Match: *`: any version will do. The list is then not looked at.
+        /// `If-Match: *`: any version matches, and `one_of` is ignored.
         pub exists: bool = 1,
-        /// `If-Match`: it is one of these.
+        /// `If-Match`: the current version must be one of these.
         pub one_of: Vec<Etag> = 2,
     }
 }
 
 record! {
-    /// What comes takes the place of what is there, if there is something.
+    /// Allows a write to replace an existing entry, under these conditions.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct Replace as "replacement" {
-        /// What must be there.
+        /// The version that must exist.
         pub precondition: Option<Precondition> = 1,
-        /// Of the lock on what is there.
+        /// The token of the lock on the existing entry.
         pub lock: Option<LockProof> = 2,
     }
 }
@@ -170,7 +169,7 @@ record! {
 }
 
 record! {
-    /// One run of bytes, already durable on the file servers that it names. The first is the primary.
+    /// A new extent, already durable on the file servers of its receipts. The first is the primary.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct NewExtent as "new extent" {
         pub blob_id: BlobId = 1,
@@ -181,18 +180,18 @@ record! {
 }
 
 choice! {
-    /// What bytes are to become.
+    /// The destination of an upload.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub enum Purpose as "purpose of an upload" {
-        /// A new file, with its missing parents, or the next version of the one that is there. `shown` are tokens of locks, as an
-        /// operation has them: an upload is begun and named by different commits.
+        /// A new file, with its missing parents, or the next version of an existing file. `shown` holds lock tokens as
+        /// in `Operation`, because different commits begin and finish an upload.
         Write {
             at: PathRef = 1,
             replace: Option<Replace> = 2,
             locked: Option<NewLock> = 3,
             shown: Vec<LockProof> = 4,
         } = 20,
-        /// A new version of a file that is there.
+        /// A new version of an existing file.
         Update {
             file: FileRef = 1,
             precondition: Option<Precondition> = 2,
@@ -203,7 +202,7 @@ choice! {
             backup: Sha256 = 1,
             row: Vec<u8> = 2,
         } = 22,
-        /// A part of an upload in parts.
+        /// A part of a multipart upload.
         Part {
             upload_id: ContentId = 1,
             number: u32 = 2,
@@ -212,7 +211,7 @@ choice! {
 }
 
 impl Purpose {
-    /// A file where nothing is.
+    /// Creates a file at a vacant path.
     pub const fn write(at: PathRef) -> Self {
         Self::Write { at, replace: None, locked: None, shown: Vec::new() }
     }
@@ -230,24 +229,24 @@ record! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct NewPiece as "new piece" {
         pub number: u32 = 1,
-        /// As it was when the list was judged.
+        /// The part's content at the time when the list was validated.
         pub content_id: ContentId = 2,
     }
 }
 
-/// Extents but the last of an upload are multiples of so many bytes, so that a hash can be gone on with.
+/// The size of every extent of an upload except the last is a multiple of this, so that hashing can resume.
 pub const EXTENT_UNIT: u64 = 64;
 
 record! {
-    /// New copies for an extent, in the order of its replicas. It takes effect only if it still has this blob and this
-    /// `placement_rev`, each copy made still stands, and no fewer copies count afterwards than before (or than the policy
-    /// asks for).
+    /// The new replicas of an extent, in order. The change takes effect only if the extent still has this blob and
+    /// `placement_rev`, every new copy is still valid, and the number of valid copies does not fall below both its
+    /// previous value and the policy's.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct NewHome as "change of copies" {
         pub at: ExtentAt = 1,
         pub blob_id: BlobId = 2,
         pub placement_rev: u64 = 3,
-        /// 1 to 5, each on another server. What the record names and these do not becomes garbage.
+        /// 1 to 5, each on a different server. Recorded replicas that are not listed become garbage.
         pub slots: Vec<Slot> = 4,
     }
 }
@@ -255,7 +254,7 @@ record! {
 choice! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Slot as "slot" {
-        /// The replica on this server, as it is.
+        /// The existing replica on this server, unchanged.
         Kept(ServerId) = 1,
         /// A copy that was made or verified.
         Made(Receipt) = 2,
@@ -283,44 +282,45 @@ record! {
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 record! {
-    /// What `apply` and `plan` go by. Replicated, so that two nodes with different files cannot decide differently.
+    /// The cluster-wide settings for `apply` and `plan`. They are replicated, so that nodes with different
+    /// configuration files cannot decide differently.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Policy as "policy" {
         /// How many copies a file has, 1 to 5.
         pub copies: u32 = 1,
-        /// How long a listed copy stays on its disk, so that running reads finish.
+        /// How long a garbage copy stays on its disk, so that running reads finish.
         pub garbage_linger_ms: u64 = 2,
-        /// How old a blob that no record names must be before it counts as an orphan.
+        /// How old an unreferenced blob must be before it counts as an orphan.
         pub garbage_grace_ms: u64 = 3,
-        /// For how long the outcome of an operation is remembered.
+        /// The lifetime of an idempotency record.
         pub operation_ttl_ms: u64 = 4,
-        /// For how long a login token holds.
+        /// The lifetime of a session.
         pub session_ttl_ms: u64 = 5,
-        /// The oldest receipt that a commit may name.
+        /// The maximum age of a receipt in a commit.
         pub receipt_ttl_ms: u64 = 6,
         /// By how many percent of the mean the fullest server's count of primaries may exceed the emptiest's before files
         /// are moved; 0 for never.
         pub rebalance_percent: u32 = 7,
         /// How many older versions of a file an update keeps; 0 for none.
         pub versions_keep: u32 = 8,
-        /// For how long; 0 for not at all.
+        /// How long old versions are retained; 0 disables them.
         pub versions_ms: u64 = 9,
-        /// For how long what was deleted can be had back; 0 for not at all.
+        /// How long deleted entries stay in the trash; 0 disables the trash.
         pub trash_ms: u64 = 10,
-        /// How many bytes and files a user may have who has no bounds of the user's own; 0 for any number.
+        /// The default quota of a user, in bytes and in files; 0 means unlimited.
         pub quota_bytes: u64 = 11,
         pub quota_files: u64 = 12,
-        /// The largest extent: what is larger is stored in several; 0 for 64 MiB.
+        /// The maximum size of an extent; 0 for 64 MiB.
         pub extent_bytes: u64 = 13,
-        /// The least size of a part that is not the last one of its upload; 0 for 5 MiB.
+        /// The minimum size of every part except an upload's last; 0 for 5 MiB.
         pub part_min_bytes: u64 = 20,
-        /// Who may make an account, the first one aside; nothing for anybody.
+        /// Who may sign up after the first account; `None` means open.
         pub signup_mode: Option<SignupMode> = 30,
-        /// For how long the audit keeps its rows; nothing for 90 days.
+        /// How long audit rows are retained; `None` for 90 days.
         pub audit_ms: Option<u64> = 31,
-        /// How many bytes of rows; nothing for 64 MiB.
+        /// The maximum size of the audit log; `None` for 64 MiB.
         pub audit_bytes: Option<u64> = 32,
-        /// The audit has a row for every change of every file.
+        /// Whether every change of a file is audited.
         pub audit_files: bool = 33,
         /// How long an orphan is kept after an inventory has found it; `None` for 7 days.
         pub garbage_quarantine_ms: Option<u64> = 40 since super::Schema::SECOND,
@@ -384,29 +384,29 @@ impl Policy {
         }
     }
 
-    /// For how long the audit keeps its rows, in milliseconds.
+    /// How long audit rows are retained, in milliseconds.
     pub fn kept_audit_ms(&self) -> u64 {
         self.audit_ms.unwrap_or(90 * DAY_MS)
     }
 
-    /// How many bytes of rows the audit keeps.
+    /// The maximum size of the audit log, in bytes.
     pub fn kept_audit_bytes(&self) -> u64 {
         self.audit_bytes.unwrap_or(64 << 20)
     }
 
-    /// Who may make an account, the first one aside.
+    /// Who may sign up after the first account.
     pub fn signup(&self) -> SignupMode {
         self.signup_mode.unwrap_or(SignupMode::Open)
     }
 }
 
 numbered! {
-    /// Who may make an account.
+    /// Who may sign up.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum SignupMode as "mode of signups" {
         /// Anybody.
         Open = 1,
-        /// Whoever has an invitation.
+        /// Only holders of an invitation.
         Invite = 2,
         /// Nobody: admins add accounts.
         Closed = 3,
@@ -414,10 +414,10 @@ numbered! {
 }
 
 choice! {
-    /// By what right a password is changed.
+    /// The proof that authorises a password change.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub enum PasswordProof as "proof of a password" {
-        /// The one before was told: the hash that it was compared with.
+        /// The user supplied the current password, and the node verified it against this hash.
         Known(String) = 1,
         /// SHA-256 of a one-time code, which is used up.
         Code(Sha256) = 2,
@@ -425,12 +425,12 @@ choice! {
 }
 
 choice! {
-    /// By what right somebody makes an account.
+    /// The authorisation for a signup.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Admission as "admission" {
-        /// The setup code, which the node has compared: it makes the first account, and no other.
+        /// The setup code, which the node has verified. It creates only the first account.
         Setup = 1,
-        /// None: where anybody may.
+        /// No credential. It suffices only while signups are open.
         Open = 2,
         /// SHA-256 of an invitation, which is used up.
         Invite(Sha256) = 3,

@@ -20,17 +20,16 @@ use ringmaster_protocol::registration::{
 use ringmaster_trust::{Credentials, Expected, Members, SendError};
 use ringmaster_types::{ClusterId, Generation, PublicKey};
 
-/// An answer that comes later is of no use: the next heartbeat is on its way.
+/// A later response is useless, because the next heartbeat has been sent by then.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The directory calls back before it answers, and then waits for its majority.
+/// The directory calls this server back and waits for a quorum before it responds.
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The directory may have to commit something for each item.
 const INVENTORY_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Room for the addresses of ten thousand file servers.
+/// Enough for the addresses of ten thousand file servers.
 const MAX_ANSWER_BYTES: usize = 2 * 1024 * 1024;
 
-/// Why a call came to nothing.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CallError {
     #[error("it cannot be reached: {0}")]
@@ -97,7 +96,7 @@ impl Calls {
         }
     }
 
-    /// Whom this server believes.
+    /// The public keys of the CAs that this server trusts.
     pub(super) fn authorities(&self) -> Vec<PublicKey> {
         self.credentials.authorities()
     }
@@ -127,7 +126,7 @@ impl Calls {
         Err(CallError::Generation(format!("generation {now} began during the call")))
     }
 
-    /// The one call that needs no certificate of this side.
+    /// The only call that needs no client certificate.
     pub(super) async fn join(&self, node: &str, request: &JoinRequest) -> Result<JoinAnswer, CallError> {
         self.post(format!("{node}/join"), request, REGISTER_TIMEOUT).await
     }

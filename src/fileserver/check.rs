@@ -1,4 +1,4 @@
-//! Reading a copy only to see whether it is good.
+//! Verifies a stored copy by reading it.
 
 use std::sync::Arc;
 
@@ -7,13 +7,13 @@ use super::store::{CopyRecord, Reader, Store, StoreError};
 use super::transfer::{IntakeError, blocking};
 use ringmaster_types::{BlobId, CopyId};
 
-/// Reads every chunk of a copy, as the disk has it, against its checksum: the copy `wanted`, or whichever is there.
+/// Reads every chunk of a copy from disk and verifies its checksum. If `expected` is set, the copy must have that id.
 ///
-/// Each block of about a mebibyte is one turn on a blocking thread; in between, whoever reads for a user comes first, and
-/// a caller that hangs up ends the work. `pace` is spent block by block where there is one.
+/// Each block of about 1 MiB is a separate blocking task, so user reads can run in between and a disconnecting caller
+/// cancels the work. `pace`, if given, is charged per block.
 ///
 /// # Errors
-/// `Missing` where no copy is there, or another one, at the beginning or the end; `Damaged`; `Io`.
+/// `Missing` if the copy is absent or replaced at the start or the end; `Damaged`; `Io`.
 pub(super) async fn check(
     store: &Arc<Store>,
     blob_id: BlobId,
@@ -33,19 +33,19 @@ pub(super) async fn check(
             None => tokio::task::yield_now().await,
         }
     }
-    // It can be read to its end even if it was deleted meanwhile; but then nobody may count on it.
+    // An open copy stays readable after its deletion, so check that it still exists.
     let store = Arc::clone(store);
     let now = blocking(move || store.head(blob_id)).await??;
     if now.copy_id == record.copy_id { Ok(now) } else { Err(StoreError::Missing.into()) }
 }
 
-/// Opens a copy to be read as the disk has it.
+/// Opens a copy for reading, bypassing the page cache.
 pub(super) async fn open(store: &Arc<Store>, blob_id: BlobId) -> Result<Reader, IntakeError> {
     let store = Arc::clone(store);
     Ok(blocking(move || store.read(blob_id).map(Reader::past_cache)).await??)
 }
 
-/// How many bytes the next block has, if it is good, and the rest.
+/// Verifies the next block. Returns its length and the reader.
 pub(super) async fn check_block(mut reader: Reader) -> Result<(u64, Reader), IntakeError> {
     let (block, rest) = blocking(move || (reader.next_block(), reader)).await?;
     block.failure.map_or(Ok((block.bytes.len() as u64, rest)), |failure| Err(failure.into()))

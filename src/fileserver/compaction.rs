@@ -1,4 +1,4 @@
-//! Has the store give back, little by little, what deleted small copies took of the disk.
+//! Incrementally reclaims the disk space of deleted packed copies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use super::store::Store;
 use super::transfer::blocking;
 use crate::hooks::tuned_delay;
 
-/// Between two pieces of work while there is more, so that others get at the disk.
+/// Delay between compaction steps, which lets other work use the disk.
 const PAUSE: Duration = Duration::from_millis(200);
 
 fn period() -> Duration {

@@ -1,8 +1,8 @@
-//! What a file server does before it vouches for what it held when its machine went down.
+//! Verifies a file server's copies after a machine crash, so that they count as valid again.
 //!
-//! All that was acknowledged was synced, but disks have lied about that. So what they had still to write is looked at: the directory
-//! is told what is not there at all (`inventory`), and all that was written in the last minutes before is read. All else counts as
-//! it is from then on; to read it is the scrubber's affair. Where this takes too long, the directory has copy after copy verified.
+//! Every acknowledged write was synced, but some disks lose synced data. So `inventory` reports missing copies to the
+//! directory, and this module reads everything written in the last minutes before the crash. Older copies are assumed
+//! intact and left to the scrubber. If this takes too long, the directory verifies the copies one by one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +17,10 @@ use super::transfer::{IntakeError, ask, blocking};
 use crate::hooks::RarePath;
 use ringmaster_types::BlobId;
 
-/// What the log calls it where the disk does not give something.
+/// Names this task in log messages about disk errors.
 const WHAT: &str = "crash verification";
-/// After something that the disk did not give.
 const DISK_PAUSE: Duration = Duration::from_secs(5);
-/// How often it is looked whether the directory was told of all damage.
+/// How often to check whether all damage has been reported to the directory.
 const TOLD: Duration = Duration::from_millis(50);
 
 pub(super) struct CrashVerification {
@@ -34,9 +33,9 @@ impl CrashVerification {
         Self { store, identity }
     }
 
-    /// Vouches for all that is here, where that is in doubt. The directory knows what is not: an inventory has just come to its end.
-    /// `misses` are those of the store before that; with one more since, something may have been passed by, and the next inventory
-    /// decides.
+    /// Runs a pending crash verification. Call it right after an inventory, so that the directory knows which copies
+    /// are missing. `misses` is the store's count from before that inventory. If it has grown, a loss may have gone
+    /// unreported, and the next inventory decides.
     pub(super) async fn vouch(&self, misses: u64) {
         let doubt = held(&self.identity).doubt();
         let Some(doubt) = doubt else { return };
@@ -68,7 +67,7 @@ impl CrashVerification {
         tracing::info!(copies, damaged, "crash verification finished: the remaining copies count as valid again");
     }
 
-    /// Small copies, from a file on. How many there were, and how many are damaged.
+    /// Verifies packed copies from segment `first` on. Returns the numbers of copies read and damaged.
     async fn read_packs(&self, first: u32) -> (u64, u64) {
         let (mut after, mut copies, mut damaged) = (first.checked_sub(1), 0, 0);
         loop {

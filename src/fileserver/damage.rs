@@ -1,4 +1,4 @@
-//! Telling the directory of each damaged copy as soon as it is met, whoever met it.
+//! Reports each damaged copy to the directory as soon as any reader finds it.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::blob::InventoryItem;
 use ringmaster_protocol::inventory::InventoryReport;
 
-/// Reports for as long as it is polled. What waits to be reported is kept, within bounds, by the store.
+/// Runs until dropped. The store holds a bounded queue of unreported damage.
 pub(super) async fn report_damage(
     store: Arc<Store>,
     metrics: Arc<Metrics>,
@@ -60,7 +60,7 @@ pub(super) async fn report_damage(
     }
 }
 
-/// Where the disk does not say, whoever meets the damage again will note it again.
+/// Drops a report that could not be confirmed. The next reader to find the damage queues it again.
 fn unclear(store: &Store, damage: Damage, error: &dyn Display) {
     tracing::warn!(blob_id = %damage.blob_id, %error, "cannot determine whether a copy is damaged");
     store.damage_unclear(damage);

@@ -1,4 +1,4 @@
-//! Looks whether the disk takes writes while nobody else finds out, and again after it refused. See `store::refusal`.
+//! Probes whether the disk accepts writes, while it is idle and after a write failure. See `store::write_errors`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ fn tick() -> Duration {
     tuned_delay("disk watch period", 500, 500..=3_000)
 }
 
-/// Runs until it is dropped. One probe at a time: where the disk hangs it hangs, too, and shows that by its age.
+/// Runs until dropped. Only one probe runs at a time, and its age reveals a hung disk.
 pub(super) async fn run(store: Arc<Store>) {
     let mut ticks = tokio::time::interval(tick());
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);

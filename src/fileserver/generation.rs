@@ -19,7 +19,7 @@ pub(super) struct GenerationGuard {
     /// Weak, so that a lingering connection does not keep the data directory locked.
     identity: Weak<Mutex<Identity>>,
     store: Arc<Store>,
-    /// A copy of what is on disk, which requests can read without waiting for a write.
+    /// A cache of the stored stamp, which requests can read without waiting for a write.
     own: RwLock<Stamp>,
 }
 

@@ -1,4 +1,4 @@
-//! What the simulator counts, injects and observes in a file server. The hooks do nothing in any other process.
+//! Counters, injected bugs and events for the simulator. The hooks do nothing in any other process.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -70,7 +70,7 @@ pub struct Confirmed {
     pub copy_id: CopyId,
 }
 
-/// Event: the store gives up a copy that it holds. If the disk or the power fails next, the copy may still be there.
+/// Event: the store erases a copy. If the disk or the power fails next, the copy may survive.
 #[derive(Clone, Copy, Debug)]
 pub struct Erased {
     pub blob_id: BlobId,
@@ -88,7 +88,8 @@ pub struct FileReliedOn(pub PathBuf);
 #[derive(Clone, Debug)]
 pub struct SegmentUnlinked {
     pub segment: u32,
-    /// The readable copies in it that the store has nowhere else. Each should have been [`Erased`], or never [`Stored`].
+    /// The segment's readable copies that the store has nowhere else. Each should have a [`CopyErasedEvent`], or no
+    /// [`CopyStoredEvent`].
     pub copies: Vec<(BlobId, CopyId)>,
 }
 

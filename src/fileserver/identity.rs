@@ -1,5 +1,5 @@
-//! Whose data directory this is. `server.json` binds it to a file server and a cluster; a lock keeps a second process
-//! away.
+//! The identity of a data directory. `server.json` binds it to a file server and a cluster; a lock excludes other
+//! processes.
 
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use ringmaster_types::{ClusterId, Generation, Incarnation, ServerId, ServerUuid}
 
 const IDENTITY: &str = "server.json";
 const LOCK: &str = "lock";
-/// What a directory node keeps in its data directory.
+/// Marks the data directory of a directory node.
 const DIRECTORY_IDENTITY: &str = "node.json";
 const FORMAT: u32 = 3;
 /// Written only after a recovery, so that an upgrade can be rolled back until then. A release that knows no generations
@@ -36,46 +36,46 @@ pub(super) struct Identity {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Record {
     format: u32,
-    /// Some of its files may still be where an earlier format had them.
+    /// Some files may still be in the layout of an earlier format.
     #[serde(default)]
     migrating: bool,
     uuid: ServerUuid,
     cluster_id: Option<ClusterId>,
     server_id: Option<ServerId>,
-    /// The one that was admitted last.
+    /// The incarnation that was admitted last.
     #[serde(default)]
     incarnation: Option<Incarnation>,
-    /// The one that is to be admitted. It may have been, where the answer was lost.
+    /// The incarnation being registered. It may already be admitted if the response was lost.
     #[serde(default)]
     pending: Option<Incarnation>,
-    /// The boot of this machine in which it was admitted last.
+    /// The machine's boot id at the last admission.
     #[serde(default)]
     boot: Option<String>,
-    /// It has ended in good order since.
+    /// The server has shut down cleanly since the last admission.
     #[serde(default)]
     closed: bool,
-    /// What it does not vouch for.
+    /// Set while crash verification is pending.
     #[serde(default)]
     doubt: Option<Doubt>,
-    /// The newest generation of its cluster that it has met.
+    /// The newest cluster generation that the server has seen.
     #[serde(default, skip_serializing_if = "Generation::is_original")]
     generation: Generation,
-    /// The generation that admitted it last.
+    /// The generation that admitted the server last.
     #[serde(default, skip_serializing_if = "Generation::is_original")]
     admitted_in: Generation,
 }
 
-/// This machine went down while the file server ran. All that was acknowledged was synced, but disks have lied about that: until
-/// what was written last is looked at, nothing that was there counts.
+/// The writes to verify after a machine crash. Every acknowledged write was synced, but some disks lose synced data, so
+/// no earlier copy counts until the latest writes are verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Doubt {
-    /// When it was admitted after that, for the first time since it vouched for all, in milliseconds since 1970 by agreed time.
+    /// The time of the first admission after an unverified crash, in Unix milliseconds of the cluster's agreed time.
     pub(super) first_ms: u64,
-    /// The first file with small copies that may lack something.
+    /// The first pack segment that may have lost data.
     pub(super) pack: u32,
 }
 
-/// The file server that a data directory is; nothing where it was never started.
+/// The UUID of a data directory's file server; `None` if it was never started.
 ///
 /// # Errors
 /// When its record cannot be read.
@@ -114,26 +114,26 @@ pub(super) fn held(identity: &Mutex<Identity>) -> MutexGuard<'_, Identity> {
     identity.lock()
 }
 
-/// What a registration says of this data directory's past and future. All requests for one admission say the same.
+/// The previous and next incarnation that a registration reports. All requests for one admission carry the same values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Coming {
     pub(super) last: Option<Incarnation>,
     pub(super) next: Incarnation,
-    /// It does not vouch for what it holds.
+    /// The machine crashed, so the stored copies are unverified.
     pub(super) doubts: bool,
 }
 
-/// Why an admission could not be kept.
+/// The reason why an admission could not be recorded.
 #[derive(Debug)]
 pub(super) enum AdmitError {
-    /// This data directory is not for the cluster that admitted it. Trying again mends nothing.
+    /// The data directory is bound to another cluster or server id. A retry cannot succeed.
     Foreign(anyhow::Error),
-    /// It could not be written.
+    /// The record could not be written.
     Disk(anyhow::Error),
 }
 
 impl Identity {
-    /// Takes hold of a data directory, and makes it where there is none.
+    /// Locks a data directory, creating it if needed.
     ///
     /// # Errors
     /// When it belongs to a directory node, is in use, or cannot be read or written.
@@ -183,11 +183,11 @@ impl Identity {
         Ok(Self { dir: dir.to_owned(), record, _lock: lock })
     }
 
-    /// Has `migrate` run where the directory is of an earlier format, or where that was cut short. The new format is written first,
-    /// so that the release before does not start on what is half migrated.
+    /// Runs `migrate` if the directory has an earlier format or its migration was interrupted. The new format is
+    /// written first, so that the previous release refuses a half-migrated directory.
     ///
     /// # Errors
-    /// That of `migrate`, and when the record cannot be written.
+    /// If `migrate` fails, or the record cannot be written.
     pub(super) fn migrate(&mut self, migrate: impl FnOnce(&Path) -> anyhow::Result<()>) -> anyhow::Result<()> {
         if self.record.format >= FORMAT && !self.record.migrating {
             return Ok(());
@@ -229,12 +229,11 @@ impl Identity {
         self.save(Record { format: FORMAT_WITH_GENERATION, generation, ..self.record.clone() })
     }
 
-    /// A coming with a fresh incarnation, which is on the disk before anybody is told of it. One that was begun and not
-    /// seen to end, by this process or the one before, is gone on with: the directory may have admitted it, and knows the
-    /// same request when it comes again.
+    /// Starts a registration with a new incarnation, which is persisted before it is sent. An unfinished registration,
+    /// even of an earlier process, is reused: the directory may have admitted it, and recognizes the retry.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// If the record cannot be written.
     pub(super) fn begin_coming(&mut self, clock: &SharedClock) -> anyhow::Result<Coming> {
         let next = match self.record.pending {
             Some(pending) => pending,
@@ -254,7 +253,7 @@ impl Identity {
         Ok(Coming { last: self.record.incarnation, next, doubts })
     }
 
-    /// Whether the machine went down since the last admission, and the file server with it.
+    /// Whether the machine went down while the file server was running, since the last admission.
     fn went_down(&self) -> bool {
         self.was_interrupted() && (self.record.boot.is_none() || self.record.boot != boot())
     }
@@ -264,30 +263,30 @@ impl Identity {
         self.record.incarnation.is_some() && !self.record.closed
     }
 
-    /// Makes the next registration one after a crash of the machine.
+    /// Makes the next registration report a machine crash.
     ///
     /// # Errors
-    /// When that cannot be written.
+    /// If the record cannot be written.
     pub(super) fn distrust(&mut self) -> anyhow::Result<()> {
         tracing::warn!("this disk was not closed cleanly, and is now treated as after a crash of the machine");
         self.save(Record { boot: None, closed: false, ..self.record.clone() })
     }
 
-    /// What it does not vouch for yet.
+    /// The writes that still await crash verification.
     pub(super) const fn doubt(&self) -> Option<Doubt> {
         self.record.doubt
     }
 
-    /// It vouches for all that it holds.
+    /// Records that crash verification is complete.
     ///
     /// # Errors
-    /// When that cannot be written.
+    /// If the record cannot be written.
     pub(super) fn vouch(&mut self) -> anyhow::Result<()> {
         self.save(Record { doubt: None, ..self.record.clone() })
     }
 
-    /// Keeps that `next` was admitted, and at the first time binds the directory to the cluster, for good. Where the machine went
-    /// down, it does not vouch for itself from `unsure` on.
+    /// Records the admission of `next`. The first admission permanently binds the data directory to the cluster. After
+    /// a machine crash, `unverified` is added to the writes to verify.
     ///
     /// # Errors
     /// See [`AdmitError`].
@@ -300,7 +299,7 @@ impl Identity {
     ) -> Result<(), AdmitError> {
         self.check_bound(cluster_id, server_id, rejoins).map_err(AdmitError::Foreign)?;
         if self.record.pending != Some(next) {
-            // Two nodes admitted the same coming, and this is the later of the two.
+            // Two nodes admitted the same registration, and this is the second response.
             return Ok(());
         }
         let doubt = if self.went_down() {
@@ -323,11 +322,11 @@ impl Identity {
         self.save(record).map_err(AdmitError::Disk)
     }
 
-    /// Keeps that this process ends, and that all it has written is on the disk. What went down before, and was not admitted since,
-    /// is as unsure as it was.
+    /// Records that this process is stopping with all writes durable. An earlier crash with no admission since then
+    /// stays recorded.
     ///
     /// # Errors
-    /// When it cannot be written.
+    /// If the record cannot be written.
     pub(super) fn end_in_order(&mut self) -> anyhow::Result<()> {
         self.save(Record { closed: !self.went_down(), ..self.record.clone() })
     }
@@ -363,7 +362,7 @@ impl Identity {
     }
 }
 
-/// Which boot of this machine it is; nothing where the kernel does not say.
+/// The machine's boot id, if the kernel reports one.
 fn boot() -> Option<String> {
     Some(host::boot_id()?.trim().to_owned())
 }

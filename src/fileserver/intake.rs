@@ -20,26 +20,26 @@ use ringmaster_platform::task::BlockingTask;
 use ringmaster_protocol::blob::Digests;
 use ringmaster_types::Sha256;
 
-/// How much is written at once.
+/// The size of one write.
 fn piece_bytes() -> usize {
     DIRECT_ALIGNMENT * tuned_count("transfer piece pages", POOLED_BYTES / DIRECT_ALIGNMENT, 1..=8)
 }
 
-/// The conditions under which a body is kept.
+/// The conditions that a body must meet to be stored.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Terms {
     pub(super) max_bytes: u64,
     pub(super) sha256: Option<Sha256>,
-    /// The longest that the sender may send nothing.
+    /// The maximum time without data from the sender.
     pub(super) stall: Duration,
 }
 
 /// Where the digest of a copy comes from.
 #[derive(Clone, Copy, Debug)]
 enum Proof {
-    /// This server computes it, and compares it with the expected one if there is one.
+    /// This server computes the digest, and compares it with the expected one, if any.
     Computed(Option<Sha256>),
-    /// The sender has computed it. The CRC shows that both have seen the same bytes.
+    /// The sender computed the digest. The CRC shows that both sides saw the same bytes.
     Sent(Digests),
 }
 
@@ -56,7 +56,7 @@ pub(super) async fn take_in<E: Into<Box<dyn Error + Send + Sync>>>(
     take_in_hashed(store, new, terms, body, None).await
 }
 
-/// As [`take_in`]. With `digests`, which must be set by the end of the body, no SHA-256 is computed or compared.
+/// As [`receive_copy`]. With `digests`, which must be set by the end of the body, no SHA-256 is computed or compared.
 ///
 /// # Errors
 /// See [`IntakeError`].
@@ -72,7 +72,7 @@ pub(super) async fn take_in_hashed<E: Into<Box<dyn Error + Send + Sync>>>(
     }
     let capacity = new.length.map_or(piece_bytes(), |length| length.min(piece_bytes() as u64) as usize);
     let mut output = Output { store, new, is_hashing: digests.is_none(), writer: None, writing: None };
-    // A disk that is full says so before the body is sent. A copy for a pack is not worth that change of threads.
+    // Detect a full disk before the body is sent. For a packed copy, that is not worth the thread switch.
     if !new.length.is_some_and(|length| output.store.is_packed(length)) {
         let store = Arc::clone(&output.store);
         output.writer = Some(blocking(move || store.begin(new)).await??);
@@ -156,7 +156,7 @@ impl Drop for Output {
     }
 }
 
-/// Makes the copy durable if its bytes are the right ones.
+/// Makes the copy durable if its digest or CRC matches.
 fn commit(writer: Writer, proof: Proof) -> Result<Stored, IntakeError> {
     let sha256 = match proof {
         Proof::Computed(expected) => {

@@ -1,9 +1,9 @@
-//! Comparing with the directory what is held, part by part.
+//! Compares the stored copies with the directory's index, range by range.
 //!
-//! All of it after each admission in a new epoch and at each start, when the directory wants to know what it may count
-//! on; and again every so often, since that is how what nobody names any more, and what vanished, is found. Of a part that
-//! agrees only a sum is sent; of any other, each copy. A part is read afresh at each try. A new epoch begins the whole round
-//! anew. No more than a thousand copies are in memory.
+//! A full round runs at each start and in each new epoch, so that the directory knows which copies count, and then
+//! periodically, to find orphans and lost copies. Only a checksum is sent for a range that matches; other ranges are
+//! listed copy by copy. Each retry rereads the range, and a new epoch restarts the round. At most a thousand copies are
+//! in memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,11 +22,10 @@ use ringmaster_protocol::inventory::{InventoryReport, InventorySum};
 use ringmaster_types::simulation::observe;
 use ringmaster_types::{BlobId, CopySum, Epoch, ServerId};
 
-/// What the log calls it where the disk does not give something.
+/// Names this task in log messages about disk errors.
 const WHAT: &str = "the inventory";
-/// After a part that the disk did not give.
 const DISK_PAUSE: Duration = Duration::from_secs(5);
-/// A regular round leaves the disk alone after each part for as long as the part took, but no longer than this.
+/// A periodic round pauses after each range for as long as the range took, up to this limit.
 const MAX_REST: Duration = Duration::from_secs(5);
 
 pub(super) struct Inventory {
@@ -48,7 +47,7 @@ impl Inventory {
         Self { store, metrics, clock, reporter, vouching }
     }
 
-    /// Reports for as long as it is polled.
+    /// Runs until dropped.
     pub(super) async fn run(mut self) {
         // After a recovery the server may rejoin under a new id, whose epochs start again.
         let mut told = None;
@@ -74,7 +73,7 @@ impl Inventory {
         }
     }
 
-    /// Goes through everything once; answers whether the epoch was the same until the end.
+    /// Runs one full round. Returns false if the epoch changed meanwhile.
     async fn round(&mut self, server_id: ServerId, epoch: Epoch, is_regular: bool) -> bool {
         observe(|| InventoryRound::Began);
         let begun = Instant::now();
@@ -112,7 +111,7 @@ impl Inventory {
         true
     }
 
-    /// Lists a range, page by page; answers whether the epoch was the same until the end.
+    /// Lists a range, page by page. Returns false if the epoch changed meanwhile.
     async fn list(
         &mut self,
         (server_id, epoch): (ServerId, Epoch),
@@ -122,7 +121,7 @@ impl Inventory {
         RarePath::InventoryListed.reached();
         let page = tuned_count("inventory page", MAX_INVENTORY_ITEMS, 1..=32);
         while self.reporter.is_admitted_as(server_id, epoch) {
-            // Before the items are read, so that none seems older than it is.
+            // Read the clock before the items, so that none seems older than it is.
             let now_wall_ms = self.clock.agreed_ms();
             let Some((mut listed, mut more)) =
                 ask(&self.store, WHAT, DISK_PAUSE, move |store| store.list(after, page)).await
@@ -151,17 +150,16 @@ impl Inventory {
     }
 }
 
-/// What a round has come to.
 #[derive(Default)]
 struct Found {
     copies: u64,
-    /// Of those in ranges that did not agree.
+    /// Copies listed individually because their range did not match.
     listed: u64,
     orphans: u64,
     owed: u64,
 }
 
-/// One blob as it is told to the directory.
+/// Converts a listed blob into an inventory item.
 pub(super) fn item(Listed { blob_id, size, record }: Listed) -> InventoryItem {
     let copy = record.map(|record| InventoryCopy {
         copy_id: record.copy_id,

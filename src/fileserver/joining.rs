@@ -1,8 +1,8 @@
-//! How this server's key becomes known to the cluster, and stays it.
+//! Registers this server's key with the cluster, and renews its certificate.
 //!
-//! `credentials.json` holds the key, which never leaves this machine, whom the server believes, and the certificate that the
-//! directory gave it. A join token is needed for the first one alone. Later ones are given for the key, long before the old
-//! one ends; one that has ended meanwhile keeps nobody out, since the same call gives the next.
+//! `credentials.json` holds the private key, which never leaves this machine, the trusted CAs and the certificate. Only
+//! the first certificate needs a join token. Later ones are issued for the known key, long before expiry. An expired
+//! certificate does not lock the server out, because the same call renews it.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -31,11 +31,11 @@ use ringmaster_types::{PublicKey, ServerUuid};
 
 const FILE: &str = "credentials.json";
 const FORMAT: u32 = 2;
-/// Authorities that are remembered by name after they have ended: old join tokens name them.
+/// Retired CAs are remembered because old join tokens refer to them.
 const MOST_FORMER: usize = 16;
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
-/// How often the age of the certificate is looked at. A machine that slept notices soon.
+/// How often the certificate's age is checked, so that a machine renews soon after a suspend.
 const LOOK: Duration = Duration::from_secs(60);
 /// How long a new disk waits while another one of its process joins. That one may hang.
 const MAX_TURN_WAIT: Duration = Duration::from_secs(10);
@@ -77,34 +77,34 @@ impl Siblings {
     }
 }
 
-/// What is kept on the disk.
+/// The contents of `credentials.json`.
 #[derive(Clone, Serialize, Deserialize)]
 struct Record {
     format: u32,
     /// The private half of this server's key, hexadecimal.
     seed: String,
-    /// The keys of the cluster's authorities, the one that has signed the certificate first. There are two while the cluster's
-    /// secret is being changed.
+    /// The public keys of the trusted CAs, the certificate's issuer first. There are two during a rotation of the
+    /// cluster secret.
     authorities: Vec<PublicKey>,
-    /// Those before, which are believed no more.
+    /// Retired CAs, which are no longer trusted.
     former: Vec<PublicKey>,
     given: Option<Given>,
 }
 
 impl Record {
-    /// Whether this is, or was, an authority of the cluster.
+    /// Whether the key belongs to a current or retired CA of the cluster.
     fn knows(&self, authority: PublicKey) -> bool {
         self.authorities.contains(&authority) || self.former.contains(&authority)
     }
 }
 
-/// What the directory gave last.
+/// The latest certificate from the directory.
 #[derive(Clone, Serialize, Deserialize)]
 struct Given {
     certificate: String,
-    /// By which it is known whether the directory allows a call.
+    /// The key that verifies capabilities.
     capabilities: PublicKey,
-    /// By the agreed time.
+    /// When the certificate was received, in the cluster's agreed time.
     at_ms: u64,
 }
 
@@ -120,8 +120,8 @@ pub(super) struct Joining {
 }
 
 impl Joining {
-    /// `is_bound` says that the data directory belongs to a cluster already. Such a one follows its cluster to another
-    /// authority, after the secret was changed, by a token for this very server alone.
+    /// `is_bound` means that the data directory already belongs to a cluster. It then accepts an unknown CA, as after a
+    /// change of the secret, only from a token created for this server.
     ///
     /// # Errors
     /// When there is neither a key nor a token, the token is another cluster's, or the file cannot be read or written.
@@ -180,12 +180,12 @@ impl Joining {
         Ok(this)
     }
 
-    /// The key by which capabilities are checked; nothing before the first certificate.
+    /// The key that verifies capabilities; `None` before the first certificate.
     pub(super) fn capabilities(&self) -> Option<PublicKey> {
         *self.capabilities.borrow()
     }
 
-    /// How this server meets who calls it: members alone, who show their certificates.
+    /// The listener's TLS configuration, which accepts only members with a certificate.
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
@@ -193,7 +193,7 @@ impl Joining {
         Tls::members(&self.credentials, false)
     }
 
-    /// The request that has the cluster accept this server's key again, if its token was made for this very server.
+    /// The request to readmit this server's key, if its token was created for this server.
     pub(super) fn readmission(&self, uuid: ServerUuid) -> Option<JoinRequest> {
         let token = self.token.clone().filter(|token| token.read().is_ok_and(|said| said.replaces == Some(uuid)))?;
         Some(JoinRequest { uuid, key: SigningKey::from_seed(&self.seed).public(), token: Some(token) })
@@ -201,7 +201,7 @@ impl Joining {
 
     /// Waits for the first certificate.
     pub(super) async fn joined(&self) {
-        // It ends with this value only.
+        // Cannot fail, because `self` holds the sender.
         let _ = self.capabilities.subscribe().wait_for(Option::is_some).await;
     }
 
@@ -216,7 +216,7 @@ impl Joining {
         Ok(())
     }
 
-    /// Also where the agreed time went back.
+    /// Renewal is due after half the lifetime, or if the cluster's agreed time has moved back by as much.
     fn is_due(&self) -> bool {
         let now = self.clock.agreed_ms();
         self.record().given.as_ref().is_none_or(|given| now.abs_diff(given.at_ms) > LIFETIME_MS / 2)
@@ -230,17 +230,17 @@ impl Joining {
         let ended = record.authorities.into_iter().filter(|before| !authorities.contains(before));
         record.former = ended.chain(record.former).take(MOST_FORMER).collect();
         (record.authorities, record.given) = (authorities.clone(), Some(given.clone()));
-        // On the disk first: what others are shown is there after a restart.
+        // Persist first, so that a certificate in use survives a restart.
         write(&self.path, &record)?;
         *self.record() = record;
         self.credentials.believe(authorities);
         self.show(&given)
     }
 
-    /// Gets certificates for as long as it is polled.
+    /// Obtains and renews the certificate until dropped.
     ///
     /// # Errors
-    /// When the cluster refuses this server, which trying again would not mend.
+    /// If the cluster permanently refuses this server.
     pub(super) async fn run(
         self: Arc<Self>,
         uuid: ServerUuid,
@@ -254,7 +254,7 @@ impl Joining {
                 let view = view.borrow_and_update();
                 (view.nodes.to_vec(), view.believed.clone())
             };
-            // The leader believes others than this server does: it says whom, and gives a certificate by them.
+            // If the leader trusts different CAs, fetch them and a matching certificate from the leader.
             let leader = believed.filter(|(_, authorities)| *authorities != self.credentials.authorities());
             let nodes = match leader {
                 Some((leader, _)) => vec![leader],
@@ -281,7 +281,7 @@ impl Joining {
                     drop(turn);
                     tracing::info!("the cluster has issued a certificate for this file server's key");
                     backoff = FIRST_BACKOFF;
-                    // Until the next word of the leader it may look as if there were another one to get.
+                    // Until the leader's next response, the stale view may suggest that another certificate is needed.
                     tokio::time::sleep(FIRST_BACKOFF).await;
                 }
                 Err(Some(detail)) if self.capabilities().is_none() => {
@@ -299,8 +299,8 @@ impl Joining {
         }
     }
 
-    /// One round at all nodes. An error is the refusal of one, where no other has granted it (the clock of one may be wrong),
-    /// or nothing where none could be asked.
+    /// Tries each node once, because one node's clock may be wrong. If none issues a certificate, the error is a node's
+    /// refusal, or `None` if no node was available.
     async fn ask(
         &self,
         uuid: ServerUuid,
@@ -372,7 +372,7 @@ fn read(path: &Path) -> anyhow::Result<Option<Record>> {
     Ok(Some(record))
 }
 
-/// Readable by its owner alone, whole or not at all.
+/// Writes the file atomically, readable only by its owner.
 fn write(path: &Path, record: &Record) -> anyhow::Result<()> {
     let temporary = path.with_extension("json.tmp");
     let save = || -> std::io::Result<()> {

@@ -74,30 +74,29 @@ use ringmaster_platform::task;
 use ringmaster_protocol::join::SignedToken;
 use ringmaster_types::{Epoch, ServerId, ServerUuid};
 
-/// What is under way at a shutdown may take that long to finish.
+/// How long requests in flight may take to finish at shutdown.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// What a file server is started with.
 pub struct Options {
-    /// Where it listens, bound already.
+    /// The bound listening socket.
     pub listener: TcpListener,
     pub data_dir: PathBuf,
-    /// Its URL as directory nodes and other file servers reach it.
+    /// The URL at which directory nodes and other file servers reach this server.
     pub advertise: String,
     pub zone: String,
-    /// The machine that it runs on; empty for the host of `advertise`.
+    /// The name of the server's machine; empty for the host of `advertise`.
     pub machine: String,
-    /// The URLs of directory nodes; it learns of further ones from them.
+    /// The URLs of directory nodes. The server discovers further nodes through them.
     pub directory: Vec<String>,
-    /// For a server whose key the cluster does not know yet.
+    /// Required if the cluster does not know the server's key yet.
     pub join_token: Option<SignedToken>,
     pub clock: SharedClock,
-    /// The most bytes that it is to hold; the size of the file system where it is not given.
+    /// Maximum bytes to store; `None` selects the size of the file system.
     pub capacity: Option<u64>,
-    /// Blobs up to this size are packed, many in a file; none where it is 0. At most 1 MiB.
+    /// Blobs up to this size are packed into shared files; 0 disables packing. At most 1 MiB.
     pub pack_below: u64,
     pub scrub: Scrubbing,
-    /// How many connections it holds, and for how long.
+    /// Connection limits and timeouts.
     pub limits: Limits,
     pub monitoring: Monitoring,
 }
@@ -114,11 +113,11 @@ pub struct FileServer {
     context: Weak<http::Context>,
 }
 
-/// Starts a file server. It serves at once what it holds, and asks in the background to be admitted.
+/// Starts a file server. It serves its existing copies at once, and registers in the background.
 ///
 /// # Errors
-/// When the data directory is in use, belongs to somebody else, or cannot be read or written; when the options name
-/// no directory node.
+/// If the data directory is in use, has another owner, or cannot be read or written, or if the options name no
+/// directory node.
 pub async fn start(options: Options) -> anyhow::Result<FileServer> {
     let (settings, socket, monitoring) = options.split()?;
     launch(settings, socket, Some(monitoring), Process::default()).await
@@ -159,7 +158,7 @@ impl Options {
     }
 }
 
-/// What outlives one run of a file server in a process with several disks.
+/// State that outlives one run of a file server in a process with several disks.
 #[derive(Default)]
 struct Process {
     fence: Fence,
@@ -323,19 +322,20 @@ fn monitor(
     Ok(address)
 }
 
-/// What goes on beside the serving of requests.
+/// The background work that runs alongside request handling.
 struct Background {
     joining: Arc<Joining>,
     fence: Fence,
-    /// Ends only by a refusal.
+    /// Completes only if the directory refuses this server.
     certified: BoxFuture<'static, anyhow::Result<()>>,
     membership: Membership,
     scrubber: Scrubber,
-    /// Ends only by being dropped.
+    /// Runs until dropped.
     reporting: BoxFuture<'static, ()>,
 }
 
-/// Runs the parts until one fails or all are stopped. The data directory stays locked until the last request is done.
+/// Runs the server's tasks until one fails or all are stopped. The data directory stays locked until the last request
+/// is done.
 async fn supervise(
     (socket, gate): (Socket, Gate),
     context: Arc<http::Context>,
@@ -369,7 +369,7 @@ async fn supervise(
         let joined = tokio::select! {
             joined = member => joined,
             refused = certified => refused,
-            // Without the announcement of a clean stop, which would postpone the repairs.
+            // Do not announce a clean stop, which would postpone the repairs.
             failure = fence.closed() => Err(failure),
         };
         stop.cancel();
@@ -383,7 +383,7 @@ async fn supervise(
     };
     let scrubbing = scrubber.run(stop.clone());
     let ((), (), (), (), joined) = tokio::join!(counting, serving, reporting, scrubbing, joining);
-    // Somebody may still hold the store, and it has a lock of its own.
+    // Close the store explicitly: other references may remain, and it holds its own lock.
     let closing = move || {
         store.close();
         if fence.is_closed() { Ok(()) } else { membership::held(&identity).end_in_order() }
@@ -396,30 +396,30 @@ async fn supervise(
     if let Some(error) = error {
         tracing::error!(error = format!("{error:#}"), "the data directory was not closed cleanly");
     }
-    // Nobody may be left to hear it.
+    // All receivers may be gone.
     let _ = report.send(Some(joined.map_err(Arc::new)));
 }
 
 impl FileServer {
-    /// Nothing before the first admission of this data directory.
+    /// `None` until this data directory is first admitted.
     pub fn server_id(&self) -> Option<ServerId> {
         self.view.borrow().bound.map(|(_, server_id)| server_id)
     }
 
-    /// Where it tells its metrics.
+    /// The address of the metrics endpoint.
     pub const fn monitored_at(&self) -> SocketAddr {
         self.monitored_at
     }
 
-    /// Nothing until this process was admitted.
+    /// `None` until this process is admitted.
     pub fn epoch(&self) -> Option<Epoch> {
         self.view.borrow().epoch
     }
 
-    /// Waits until it is admitted.
+    /// Waits until the directory admits this server.
     ///
     /// # Errors
-    /// When it stops before that.
+    /// If the server stops first.
     pub async fn admitted(&self) -> anyhow::Result<(ServerId, Epoch)> {
         let mut view = self.view.clone();
         let seen = view.wait_for(|view| view.bound.is_some() && view.epoch.is_some()).await;
@@ -433,10 +433,10 @@ impl FileServer {
         }
     }
 
-    /// Waits until it has stopped: by [`Self::shutdown`], or by itself, with the reason as an error.
+    /// Waits until the server stops, after [`Self::shutdown`] or a failure.
     ///
     /// # Errors
-    /// Why it cannot go on.
+    /// The failure that stopped the server.
     pub async fn stopped(&self) -> anyhow::Result<()> {
         let mut outcome = self.outcome.clone();
         let ended = outcome.wait_for(Option::is_some).await.map_err(|_| anyhow!("the file server was aborted"))?;

@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use ringmaster_platform::clock::SharedClock;
 
-/// The least cost of a call. A read from the page cache takes less here, but also occupies a directory node.
+/// The minimum cost of a call. A read from the page cache takes less here, but also occupies a directory node.
 const MIN_CALL_COST: Duration = Duration::from_millis(2);
 /// A call costs its duration up to this limit. A longer one is usually waiting for the network.
 const MAX_CALL_COST: Duration = Duration::from_millis(250);
@@ -66,7 +66,7 @@ impl Load {
         self.account().percent(Instant::now())
     }
 
-    /// Starts a call. That of a client waits for at most [`RESERVED_MS`].
+    /// Starts a call. A client's call waits for at most [`RESERVED_MS`].
     pub(super) async fn admit(self: &Arc<Self>, traffic: Traffic, clock: &SharedClock) -> MeteredCall {
         self.user_calls.inc_by(u64::from(traffic == Traffic::Client));
         let mut call = MeteredCall { load: Arc::clone(self), clock: clock.clone(), traffic, began: Instant::now() };
@@ -136,7 +136,7 @@ struct Account {
     /// The moving average of the load, from 0 to 1, as of `sampled`.
     average: f64,
     sampled: Option<Instant>,
-    /// The clients' cost since then.
+    /// The clients' cost since `sampled`.
     unsampled: Duration,
     /// The number of the latest period in which a client has asked for its turn, and the clients' cost in it.
     period: u64,

@@ -17,7 +17,7 @@ use ringmaster_types::simulation::observe;
 
 const FILE: &str = "log-position.json";
 const FORMAT: u32 = 1;
-/// The most damaged files that are kept. After that the last one is overwritten.
+/// Maximum number of damaged files to keep. After that the last one is overwritten.
 const MAX_DAMAGED: u32 = 100;
 
 /// The part that every format has.

@@ -1,9 +1,8 @@
-//! How a file server comes into its cluster and stays there.
+//! Registers a file server with its cluster, and keeps it registered.
 //!
-//! One task owns the state. It waits for one event (a tick, a measurement, the answer to a heartbeat or to a
-//! registration, or the time for the next registration), changes the state, and starts what is due next. Heartbeats
-//! to the several nodes, and a registration, are under way at the same time; none waits for another, so that a slow
-//! node cannot make this server look dead to the others.
+//! One task owns the state. It waits for an event (a tick, a measurement, a response to a heartbeat or registration, or
+//! the registration timer), updates the state, and starts any work that is due. Heartbeats and registrations run
+//! concurrently, so that a slow node cannot make this server look dead to the others.
 
 mod heartbeats;
 mod leaving;
@@ -34,18 +33,17 @@ use ringmaster_protocol::join::{AUTOMATIC_TOKEN_BITS, JoinRequest};
 use ringmaster_protocol::registration::{HeartbeatAnswer, RegisterAnswer, RegisterRequest};
 use ringmaster_types::{ClusterId, Epoch, Generation, ServerId};
 
-/// A directory has 3 to 7 nodes; whatever claims more is wrong.
+/// A sanity limit: a directory has 3 to 7 nodes.
 const MAX_NODES: usize = 32;
-/// A node that has not answered a registration by then may hang: the next one is asked as well. The directory's usual
-/// answer takes a round to this server and one commit.
+/// If a node has not responded to a registration by then, the next node is tried in parallel. A normal response takes
+/// one round trip to this server and one commit.
 const HEDGE: Duration = Duration::from_secs(1);
 const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
-/// Between an admission and the next request for one, at least. A node that lags behind the others may answer that it
-/// does not know a server which was admitted a moment ago. The gap doubles each time an admission changed nothing, since
-/// a node may be cut off from the others for long.
+/// Minimum time between an admission and the next registration, because a lagging node may not know a newly admitted
+/// server. The gap doubles whenever an admission changes nothing, since a node may stay partitioned for long.
 const FIRST_GAP: Duration = Duration::from_secs(1);
-/// The directory's answers are kept within these bounds.
+/// The intervals that the directory requests are clamped to these ranges.
 const HEARTBEAT_MS: std::ops::RangeInclusive<u64> = 50..=60_000;
 const INVENTORY_MS: std::ops::RangeInclusive<u64> = 50..=7 * 24 * 3600 * 1000;
 
@@ -55,7 +53,7 @@ fn max_gap() -> Duration {
 
 enum Event {
     Measured(Option<Measured>),
-    /// `last` where it said that this server stops.
+    /// `last` is set if the heartbeat announced this server's shutdown.
     Beat {
         url: String,
         last: bool,
@@ -73,16 +71,15 @@ enum Event {
     },
 }
 
-/// What the disk says.
 struct Measured {
     usage: Usage,
-    /// How often a damaged copy was met.
+    /// How often a damaged copy was detected.
     damaged: u64,
-    /// It does not vouch for what it holds.
+    /// Crash verification is pending.
     doubts: bool,
 }
 
-/// A request to be admitted.
+/// One registration request to one node.
 struct Attempt {
     url: String,
     started: Instant,
@@ -95,10 +92,10 @@ struct Attempt {
 /// A directory node.
 struct Node {
     url: String,
-    /// As of the last heartbeat; nothing before the first.
+    /// Whether the last heartbeat succeeded; `None` before the first.
     reachable: Option<bool>,
     waiting: bool,
-    /// It was told that this server stops, or could not be.
+    /// A heartbeat announcing the shutdown was delivered to the node, or failed.
     knows: bool,
 }
 
@@ -118,27 +115,27 @@ pub(super) struct Membership {
     nodes: Vec<Node>,
     /// The peer URL of the node that has probed this server last.
     prober: watch::Sender<String>,
-    /// What all registrations up to the next admission say; made when the first of them is due.
+    /// The values for all registration requests until the next admission. Created when the first is due.
     coming: Option<Coming>,
     preparing: bool,
-    /// Registrations under way, at most one for each node.
+    /// Registrations in flight, at most one per node.
     registering: usize,
-    /// When the next registration is due, where one is.
+    /// When the next registration is due, if any.
     register_at: Option<Instant>,
-    /// Which node is asked next; counts on without end.
+    /// A wrapping counter that selects the node for the next registration.
     turn: usize,
     /// Failed registrations since the last admission.
     failures: usize,
     last_failure: Option<String>,
     admitted_at: Option<Instant>,
     gap: Duration,
-    /// Since when the disk has been asked how full it is.
+    /// When the disk measurement in flight started.
     measuring: Option<Instant>,
     measurable: bool,
     heartbeat: Duration,
-    /// This server ends, and says so.
+    /// Heartbeats announce a shutdown.
     stops: bool,
-    /// Which list of servers it was told last.
+    /// The revision of the last server list received.
     servers_revision: u64,
     pending: FuturesUnordered<BoxFuture<'static, Event>>,
 }
@@ -203,7 +200,7 @@ impl Membership {
         Ok((this, seen))
     }
 
-    /// The hold on the data directory. Whoever has a clone keeps it locked.
+    /// Each clone of the result keeps the data directory locked.
     pub(super) fn identity(&self) -> Arc<Mutex<Identity>> {
         Arc::clone(&self.identity)
     }
@@ -212,12 +209,11 @@ impl Membership {
         self.prober.clone()
     }
 
-    /// Runs until `stop`, and then says so until the port is `closed`: requests that are still in hand must not look as if their
-    /// server had died.
+    /// Runs until `stop`, then announces the shutdown until the port is `closed`, so that the server does not look dead
+    /// while requests are in flight.
     ///
     /// # Errors
-    /// When this data directory does not belong to the cluster whose directory it asks: nothing that trying again
-    /// would mend.
+    /// If the data directory does not belong to the cluster, which a retry cannot fix.
     pub(super) async fn run(mut self, stop: CancellationToken, closed: CancellationToken) -> anyhow::Result<()> {
         let mut ticks = tokio::time::interval(self.heartbeat);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -281,7 +277,7 @@ impl Membership {
         self.told_time(answer.now_ms);
         let epoch = self.own().map(|(_, _, epoch)| epoch);
         let estranged = !answer.known || Some(answer.epoch) != epoch || answer.state == ServerState::Down;
-        // A node may be a moment behind the one that admitted this server: its next answer will tell.
+        // A node may briefly lag behind the one that admitted this server, so wait for its next response.
         let lags =
             (!answer.known || Some(answer.epoch) < epoch) && self.admitted_at.is_some_and(|at| at.elapsed() < self.gap);
         if estranged && !lags && self.register_at.is_none() {
@@ -310,7 +306,7 @@ impl Membership {
         self.view.send_if_modified(|view| std::mem::replace(&mut view.confirmed, confirmed) != confirmed);
     }
 
-    /// Asks the next node, once it is on the disk what is to be said.
+    /// Persists the pending incarnation if needed, then registers with the next node.
     fn come(&mut self) {
         if let Some(coming) = self.coming {
             return self.register(coming);
@@ -354,7 +350,7 @@ impl Membership {
         }));
     }
 
-    /// Whether another node has admitted the server since, so that what this one says is old.
+    /// Whether the server was admitted after this attempt started, which makes its response stale.
     fn is_late(&self, attempt: &Attempt) -> bool {
         self.admitted_at.is_some_and(|at| at >= attempt.started)
     }
@@ -386,9 +382,8 @@ impl Membership {
         Ok(())
     }
 
-    /// After a failure: logs it where it is another one than before, and asks again later. A refusal is no different.
-    /// Whether another process goes by its identity, or whether it came and went too often and is let in again later: the
-    /// directory says so, and may say otherwise the next time.
+    /// Logs the failure unless it repeats the last one, and schedules a retry. Refusals are retried too: a duplicate
+    /// identity or too many restarts may be temporary.
     fn put_off(&mut self, asked: &str, failure: &str) {
         self.failures += 1;
         self.set_confirmed(false);
@@ -399,8 +394,8 @@ impl Membership {
         self.register_at = Some(Instant::now() + self.backoff());
     }
 
-    /// Permissions end by the time that the directory nodes agree on. It is late by the way of the answer, at most the
-    /// patience with a heartbeat.
+    /// Capabilities expire by the cluster's agreed time. The value lags by the response's transit time, at most the
+    /// heartbeat timeout.
     fn told_time(&self, now_ms: Option<u64>) {
         if let Some(now_ms) = now_ms {
             self.clock.agreed_is(now_ms, "the directory nodes");
@@ -419,7 +414,7 @@ impl Membership {
         let inventory = Duration::from_millis(answer.inventory_ms.clamp(*INVENTORY_MS.start(), *INVENTORY_MS.end()));
         self.metrics.registrations.inc();
         self.learn_nodes(&answer.directory);
-        // The node that answered is the first to be asked the next time.
+        // Try the responding node first next time.
         self.turn = self.nodes.iter().position(|node| node.url == attempt.url).unwrap_or(0);
         let RegisterAnswer { cluster_id, server_id, epoch, servers, servers_revision, .. } = answer;
         self.servers_revision = servers_revision;
@@ -438,7 +433,7 @@ impl Membership {
         self.measure();
     }
 
-    /// Every node is tried at once in turn; then it waits, longer each time round.
+    /// No delay until every node has been tried; then an exponential delay per round.
     fn backoff(&self) -> Duration {
         let nodes = self.nodes.len().max(1);
         if !self.failures.is_multiple_of(nodes) {
@@ -454,7 +449,7 @@ impl Membership {
         Some((cluster_id, server_id, view.epoch?))
     }
 
-    /// The nodes are those of the configuration and those that the directory last named.
+    /// Sets the node list to the configured nodes plus those that the directory reported.
     fn learn_nodes(&mut self, told: &[String]) {
         let mut nodes: Vec<Node> = Vec::new();
         for url in self.configured.iter().map(String::as_str).chain(told.iter().map(|url| url.trim_end_matches('/'))) {

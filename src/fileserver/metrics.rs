@@ -1,4 +1,4 @@
-//! What a file server tells Prometheus.
+//! The Prometheus metrics of a file server.
 
 use std::fmt;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use ringmaster_protocol::registration::ScrubPass;
 
 type Level = Gauge<u64, AtomicU64>;
 
-/// What was asked, one of a few names whatever a client sends.
+/// The method and route of a call. The set of values is fixed, whatever a client sends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Asked {
     call: String,
@@ -64,9 +64,9 @@ pub(super) struct Metrics {
     pub(super) scrubbed_blobs: Counter,
     pub(super) scrubbed_bytes: Counter,
     pub(super) scrub_damaged: Counter,
-    /// Seconds since the Unix epoch; 0 before the first.
+    /// Unix time in seconds; 0 before the first complete scrub.
     pub(super) scrub_last_completed: Level,
-    /// What a pass that somebody asked for has seen.
+    /// The progress of a scrub that was explicitly requested.
     pub(super) asked_scrub: Mutex<Option<ScrubPass>>,
     damaged: Level,
     damaged_segments: Level,
@@ -82,7 +82,7 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    /// `call` is a method and a pattern of paths. `took` is the time to the head of the answer.
+    /// `call` is a method and a route pattern. `elapsed` is the time until the response headers.
     pub(super) fn count(&self, call: String, took: Duration) {
         self.seconds.0.get_or_create(&Asked { call }).observe(took.as_secs_f64());
     }
@@ -190,7 +190,7 @@ impl Metrics {
         *self.asked_scrub.lock()
     }
 
-    /// Sets the levels. Blocks, and fails where the file system cannot be measured.
+    /// Updates the gauges. Blocks, and fails if the file system cannot be measured.
     pub(super) fn measure(&self, store: &Store, epoch: u64) -> Result<(), StoreError> {
         let (usage, index) = (store.usage()?, store.backlog());
         self.index_memory.set(index.map_or(0, |index| index.memory));
@@ -212,7 +212,7 @@ impl Metrics {
 pub(super) fn connection_registry(connections: &Counts) -> Registry {
     let mut all = Registry::default();
     let (open, cut, refused) = (Counts::OPEN, Counts::CUT, Counts::REFUSED);
-    // The encoder adds the ending of a counter's name by itself, and the full stop of what it says.
+    // The encoder itself appends `_total` to a counter's name and a full stop to its help text.
     let plain = |name: &'static str| name.trim_end_matches("_total");
     all.register(open.0, open.1, connections.open());
     all.register(plain(cut.0), cut.1, connections.cut());
@@ -220,10 +220,10 @@ pub(super) fn connection_registry(connections: &Counts) -> Registry {
     all
 }
 
-/// The text format.
+/// Encodes the registry in the text format.
 ///
 /// # Errors
-/// Never, as a `String` takes whatever it is given.
+/// Never, because writing to a `String` cannot fail.
 pub(super) fn render(registry: &Registry) -> Result<String, fmt::Error> {
     let mut text = String::new();
     encode(&mut text, registry)?;

@@ -1,13 +1,13 @@
-//! Keeping to a number of bytes per second.
+//! Limits work to a number of bytes per second.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Whoever was held up may make up for that much time, no more.
+/// A delayed caller may catch up on at most this much time.
 const MAX_ARREARS: Duration = Duration::from_secs(1);
 
-/// Spreads work over time: after each piece of it, one waits until it may go on.
+/// Spreads work over time: the caller waits after each unit of work.
 #[derive(Debug)]
 pub(super) struct Pace {
     bytes_per_second: u64,
@@ -24,8 +24,8 @@ impl Pace {
         self.bytes_per_second = bytes_per_second.max(1);
     }
 
-    /// Waits until so many bytes more were allowed. They are counted at once, so that a wait which is given up is owed
-    /// by the next.
+    /// Waits until `bytes` more are allowed. They are charged at once, so a cancelled wait carries over to the next
+    /// call.
     pub(super) async fn spend(&mut self, bytes: u64) {
         let now = Instant::now();
         let due = self.owe(bytes, now);

@@ -1,4 +1,4 @@
-//! Getting a report of what is held to a directory node, whichever takes it.
+//! Sends inventory and damage reports to any directory node that accepts them.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(200);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 pub(super) struct Reporter {
-    /// What it reports, for the log.
+    /// Names the kind of report in log messages.
     what: &'static str,
     calls: Calls,
     view: watch::Receiver<View>,
-    /// Which node is asked next; counts on without end. A node that takes reports keeps getting them.
+    /// A wrapping counter that selects the node. It advances only after a failure.
     turn: usize,
-    /// Since a report was last taken.
+    /// Failures since a report was last accepted.
     failures: usize,
     last_failure: Option<String>,
 }
@@ -29,7 +29,7 @@ impl Reporter {
         Self { what, calls, view, turn: 0, failures: 0, last_failure: None }
     }
 
-    /// Who this server is now. Waits while it is not admitted; for ever where it never will be.
+    /// Returns this server's id and epoch, waiting for its admission, possibly forever.
     pub(super) async fn admitted(&mut self) -> (ServerId, Epoch) {
         let own = |view: &View| Some((view.bound?.1, view.epoch?));
         let seen = self.view.wait_for(|view| own(view).is_some()).await.ok().and_then(|view| own(&view));
@@ -49,22 +49,21 @@ impl Reporter {
         self.view.borrow().inventory
     }
 
-    /// Waits until this server learns anything from the directory.
     pub(super) async fn learned(&mut self) {
         if self.view.changed().await.is_err() {
             std::future::pending().await
         }
     }
 
-    /// Sends a report to one node. Where that fails, nothing is answered, after a pause once every node has failed: the
-    /// caller looks again at what is to be reported, since it may have changed, and sends that.
+    /// Sends a report to one node. Returns `None` on failure, after a backoff if every node has failed. The caller then
+    /// rebuilds the report, which may be outdated, and retries.
     pub(super) async fn send(&mut self, report: &InventoryReport) -> Option<InventoryAnswer> {
         let node = self.next_node().await?;
         let answer = self.calls.inventory(&node, report).await;
         self.taken(&node, answer).await
     }
 
-    /// Whether the records come to that sum. As [`Self::send`].
+    /// Whether the directory's records match `sum`. Fails as [`Self::send`] does.
     pub(super) async fn compare(&mut self, sum: &InventorySum) -> Option<bool> {
         let node = self.next_node().await?;
         let answer = self.calls.compare(&node, sum).await;
@@ -104,7 +103,7 @@ impl Reporter {
         }
     }
 
-    /// Every node is tried at once in turn; then it waits, longer each time round.
+    /// No delay until every node has been tried; then an exponential delay per round.
     fn backoff(&self, nodes: usize) -> Duration {
         let nodes = nodes.max(1);
         if !self.failures.is_multiple_of(nodes) {

@@ -1,11 +1,11 @@
-//! The scrubber: it reads everything that is held, over and over, so that damage is found in what nobody reads.
+//! The scrubber reads all copies repeatedly, to find damage in data that no client reads.
 //!
-//! One task goes through the blobs in the order of their ids, and then through the files that small ones share, from front to
-//! back, at such a rate that a *pass* takes as long as the operator set. It remembers where it was, also within a blob, in a small file, which is written every minute and harmless to lose. A pass
-//! that was asked for begins at the first blob, goes as fast as is allowed, and counts as the regular one.
+//! One task reads the blob files in id order and then the pack segments, at a rate that makes one *pass* last the
+//! configured interval. Every minute it saves its position, including the offset within a blob, in a small file that is
+//! safe to lose. A requested pass starts at the first blob, runs at the maximum rate, and counts as the regular one.
 //!
-//! A thread per disk that reads as fast as it can at night is what many systems do; at a steady, low rate there is
-//! no night to be chosen, and what is damaged is found as soon on average.
+//! Unlike a nightly scan at full speed, a steady low rate needs no quiet period, and finds damage just as soon on
+//! average.
 
 mod progress;
 
@@ -27,17 +27,15 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::registration::ScrubPass;
 use ringmaster_types::BlobId;
 
-/// While there is anything to read it is read at least this fast, in bytes per second: the last blob of a small store
-/// need not wait for a week.
+/// Minimum bytes per second, so that the last blob of a small store does not wait for a week.
 const LEAST_RATE: u64 = 1024 * 1024;
-/// What a blob costs beside its bytes: opening its file takes a disk about as long as reading so many bytes.
+/// The fixed cost of a blob: opening its file takes about as long as reading this many bytes.
 const BLOB_COST: u64 = 16 * 1024;
-/// How often the wall clock is looked at while nothing is due.
+/// How often the wall clock is checked while no pass is due.
 const LONGEST_WAIT: Duration = Duration::from_secs(600);
-/// What the log calls it where the disk does not give something.
+/// Names this task in log messages about disk errors.
 const WHAT: &str = "the scrub";
 
-/// After a page that the disk did not give.
 fn disk_pause() -> Duration {
     tuned_delay("scrub pause after an error", 60_000, 1_000..=5_000)
 }
@@ -46,12 +44,12 @@ fn page() -> usize {
     tuned_count("scrub page", 256, 1..=16)
 }
 
-/// How a file server looks for damage.
+/// The settings of a file server's scrubber.
 #[derive(Clone, Copy, Debug)]
 pub struct Scrubbing {
-    /// How long one pass through everything takes; nothing is read by itself where it is zero.
+    /// The duration of one full pass; zero disables automatic scrubs.
     pub interval: Duration,
-    /// The most bytes per second that are read for it.
+    /// Maximum read rate, in bytes per second.
     pub max_rate: u64,
 }
 
@@ -61,7 +59,7 @@ impl Default for Scrubbing {
     }
 }
 
-/// Whether a pass was asked for. Asking again before it is done changes nothing.
+/// Records that a pass was requested. Further requests have no effect until it completes.
 #[derive(Clone, Debug)]
 pub(super) struct Demand(Arc<watch::Sender<bool>>);
 
@@ -79,7 +77,7 @@ impl Demand {
     }
 
     async fn made(&self) {
-        // It cannot be closed: this value holds the sender.
+        // Cannot fail, because `self` holds the sender.
         let _ = self.0.subscribe().wait_for(|made| *made).await;
     }
 }
@@ -95,7 +93,7 @@ pub(super) struct Scrubber {
 }
 
 impl Scrubber {
-    /// Blocks: it reads where it was.
+    /// Loads the saved position. Blocks.
     pub(super) fn open(
         data_dir: &Path,
         store: Arc<Store>,
@@ -169,7 +167,7 @@ impl Scrubber {
         self.save().await;
     }
 
-    /// Goes on with the pass that is under way, until its end.
+    /// Runs the current pass to its end.
     async fn pass(&mut self) {
         let mut pace = Pace::new(LEAST_RATE);
         while let Some(pass) = self.progress.pass.clone() {
@@ -201,7 +199,7 @@ impl Scrubber {
                 let demand = self.demand.clone();
                 tokio::select! {
                     () = self.look(blob_id, &mut pace) => {}
-                    // One that is slow at a large blob is to begin anew at once.
+                    // A request restarts the pass at once, even in the middle of a large blob.
                     () = demand.made(), if !pass.demanded => break,
                 }
                 if self.file.is_due() {
@@ -211,7 +209,7 @@ impl Scrubber {
         }
     }
 
-    /// Looks at the next file with small copies; whether there was one.
+    /// Scrubs the next pack segment. Returns false if none is left.
     async fn sweep(&mut self, pass: &Pass, pace: &mut Pace) -> bool {
         let (after, last) = (pass.segment, pass.last_segment.unwrap_or(u32::MAX));
         let Some(swept) = ask(&self.store, WHAT, disk_pause(), move |store| store.sweep(after, last)).await else {
@@ -246,7 +244,7 @@ impl Scrubber {
         self.metrics.scrub_damaged.inc_by(damaged);
     }
 
-    /// In bytes per second.
+    /// The target read rate, in bytes per second.
     fn rate(&self, demanded: bool) -> u64 {
         let most = self.settings.max_rate.max(LEAST_RATE);
         let seconds = self.settings.interval.as_secs();
@@ -307,7 +305,7 @@ impl Scrubber {
         self.save().await;
     }
 
-    /// The next heartbeat says how far it is.
+    /// Publishes the progress of a requested pass for the next heartbeat.
     fn tell(&self) {
         let pass = self.progress.pass.as_ref().filter(|pass| pass.demanded);
         let told = pass.map(|pass| ScrubPass { copies: pass.blobs, damaged: pass.damaged });

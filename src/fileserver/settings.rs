@@ -7,7 +7,7 @@ use ringmaster_listener::Limits;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::join::SignedToken;
 
-/// As [`Options`](crate::Options), with a port in place of the sockets.
+/// As [`FileServerOptions`](crate::FileServerOptions), with a port in place of the sockets.
 #[derive(Clone)]
 pub struct Settings {
     pub port: u16,

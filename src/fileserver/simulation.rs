@@ -47,7 +47,7 @@ impl Custodian for OneToken {
     fn opened(&self, _: &Path) {}
 }
 
-/// The bytes and the number of the copies that a server believes it holds; `None` once it has ended.
+/// The total bytes and number of copies according to a server's counters; `None` once it has stopped.
 pub fn totals(server: &FileServer) -> Option<(u64, u64)> {
     Some(server.store.upgrade()?.totals())
 }

@@ -18,7 +18,8 @@ fn retry_delay() -> Duration {
 /// The delay between attempts to migrate doubles up to this, because each one lists many directories.
 const LONGEST_DELAY: Duration = Duration::from_secs(3600);
 
-/// Returns when both are done, or at `stop`. A count that keeps failing does not hold up the migration.
+/// Returns when the count and the migration are done, or at `stop`. A count that keeps failing does not block the
+/// migration.
 pub(super) async fn take(store: Arc<Store>, view: watch::Receiver<View>, stop: CancellationToken) {
     let Err(error) = count(&store, &stop).await else { return migrate(&store, view, &stop).await };
     tracing::error!(%error, "cannot count the stored blobs, so the reported totals are too low; retrying");
@@ -30,7 +31,7 @@ pub(super) async fn take(store: Arc<Store>, view: watch::Receiver<View>, stop: C
         }
     };
     tokio::join!(recounting, migrate(&store, view.clone(), &stop));
-    // For the directories that were counted late.
+    // Migrate the directories that were counted late.
     migrate(&store, view, &stop).await;
 }
 
@@ -40,7 +41,8 @@ async fn count(store: &Arc<Store>, stop: &CancellationToken) -> anyhow::Result<(
 }
 
 async fn migrate(store: &Arc<Store>, mut view: watch::Receiver<View>, stop: &CancellationToken) {
-    // The admission writes down which packs were the last before a power cut. New ones would be taken for those.
+    // Wait for the admission, which records the last segments written before a power cut. New segments would be
+    // mistaken for those.
     let admitted = async { view.wait_for(|view| view.epoch.is_some()).await.is_ok() };
     if stop.run_until_cancelled(admitted).await != Some(true) {
         return;

@@ -1,10 +1,9 @@
-//! Between the network, which is async, and the store, which blocks.
+//! Connects the asynchronous network code to the blocking store.
 //!
-//! A body is handed over in pieces of about a mebibyte, each to a blocking thread of its own, with the writer or
-//! reader travelling along: one piece is on its way to or from the disk while the next one is being received or sent.
-//! So a transfer holds two pieces in memory whatever its size, and a slow one holds no thread. Nothing is read ahead of the first
-//! two pieces of a download (`store/reader.rs`). `intake.rs` is the way in. A thread for each
-//! transfer, fed by a channel, was the alternative; 500 slow clients would then have used up the pool.
+//! A body is handled in pieces of about 1 MiB, each in its own blocking task, to which the writer or reader is moved.
+//! One piece is in disk I/O while another is in network I/O. A transfer of any size thus holds two pieces in memory,
+//! and a slow one holds no thread; with a thread per transfer, 500 slow clients would exhaust the pool. Read-ahead
+//! starts after the first two pieces of a download (`store/reader.rs`). `intake.rs` handles uploads.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,10 +20,10 @@ use super::store::{Block, CopyRecord, Reader, Store, StoreError};
 use ringmaster_platform::task::{self, BlockingTask};
 use ringmaster_types::{BlobId, Sha256};
 
-/// See [`blocking_here`]. Far fewer than the pool has, which a directory node in the same process shares.
+/// See [`blocking_inline`]. Far below the size of the pool, which a directory node in the same process shares.
 const FEW_BUSY: usize = 8;
 
-/// Why a body was not stored. Nothing of it is left.
+/// The reason why a body was not stored. No partial data remains.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum IntakeError {
     #[error(transparent)]
@@ -48,17 +47,17 @@ pub(super) enum IntakeError {
 /// A copy whose first bytes have been read and checked.
 pub(super) struct Opened {
     pub(super) record: CopyRecord,
-    /// The part that is being read.
+    /// The byte range being read.
     pub(super) range: Range<u64>,
     reader: Reader,
     first: Block,
 }
 
-/// Opens a copy and reads its first bytes, so that damage there still can be an answer. `pick` chooses the part, by
-/// the copy's size; where it finds none, its error comes back in the inner result.
+/// Opens a copy and reads its first block, so that damage there can still become an error response. `pick` selects the
+/// range from the copy's size; its error is returned in the inner result.
 ///
 /// # Errors
-/// As [`Store::read`]; `Damaged` too where the first chunk is.
+/// As [`BlobStore::read`]; also `Damaged` if the first chunk is damaged.
 pub(super) async fn open<E: Send + 'static>(
     store: Arc<Store>,
     blob_id: BlobId,
@@ -83,7 +82,7 @@ pub(super) async fn open<E: Send + 'static>(
 }
 
 impl Opened {
-    /// The bytes. What fails a check ends the stream with an error, never silently.
+    /// Streams the data. A failed check always ends the stream with an error.
     pub(super) fn into_stream(self) -> impl Stream<Item = Result<Bytes, IntakeError>> + Send + 'static {
         enum State {
             Send(Block, Reader),
@@ -95,9 +94,9 @@ impl Opened {
             let (block, reader) = match state {
                 State::End => return None,
                 State::Fail(error) => {
-                    // The HTTP server drops what it has not sent when a body fails, but sends while a body is not ready.
-                    // The good bytes before a bad chunk shall arrive: whoever goes on from there meets the bad chunk
-                    // first, and is told what is wrong instead of seeing one more broken connection.
+                    // The HTTP server discards unsent data when a body fails, but flushes while a body is pending.
+                    // Yield so that the data before the bad chunk arrives. A client that resumes then starts at that
+                    // chunk, and gets an error response instead of another broken connection.
                     tokio::task::yield_now().await;
                     return Some((Err(error.into()), State::End));
                 }
@@ -127,14 +126,14 @@ fn read_on(mut reader: Reader) -> BlockingTask<(Block, Reader)> {
     in_pool(move || (reader.next_block(), reader))
 }
 
-/// Stands for work that has a thread of the pool, or waits for one.
+/// Counts one blocking task, running or queued, until dropped.
 struct Busy;
 
-/// How many there are in this process.
+/// The number of blocking tasks in this process.
 static BUSY: AtomicUsize = AtomicUsize::new(0);
 
 impl Busy {
-    /// With how many others there are.
+    /// Also returns the number of other blocking tasks.
     fn begin() -> (Self, usize) {
         (Self, BUSY.fetch_add(1, Ordering::Relaxed))
     }
@@ -154,19 +153,19 @@ pub(super) fn in_pool<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     })
 }
 
-/// Runs what blocks where blocking is allowed.
+/// Runs `work` on the blocking pool.
 ///
 /// # Errors
-/// When it panicked, or the runtime is shutting down.
+/// If `work` panics, or the runtime is shutting down.
 pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, IntakeError> {
     joined(in_pool(work)).await
 }
 
-/// As [`blocking`], on this thread: the runtime's other tasks go to another one meanwhile. So the caller waits for no thread to wake
-/// up, before or after. Its task does nothing else until then, and cannot be cancelled.
+/// As [`blocking`], but on the current thread, which saves two thread wake-ups. The runtime's other tasks move to
+/// another thread. The calling task does nothing else meanwhile, and cannot be cancelled.
 ///
-/// That other thread is one of the pool's. Where a disk that hangs has taken them all, the runtime would stand still. So it is done
-/// here only while few are busy.
+/// The other thread comes from the blocking pool, so the runtime would stall if a hung disk had exhausted the pool. The
+/// work therefore runs inline only while few threads are busy.
 ///
 /// # Errors
 /// As [`blocking`].
@@ -181,8 +180,8 @@ pub(super) async fn blocking_here<T: Send + 'static>(
         .map_err(|_| IntakeError::Interrupted("the task panicked".to_owned()))
 }
 
-/// Asks the store for what blocks, on behalf of work that has no end. Nothing, after a `pause`, where the disk did not give it;
-/// `what` names the work in the log.
+/// Runs a blocking store call for a background task. On failure, logs the error with `task_name`, waits for `pause` and
+/// returns `None`.
 pub(super) async fn ask<T: Send + 'static>(
     store: &Arc<Store>,
     what: &str,

@@ -1,4 +1,4 @@
-//! What a file server knows of its cluster. The membership task alone writes it; requests read it.
+//! A file server's view of its cluster. Only the membership task writes it; requests read it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,19 +9,19 @@ use ringmaster_types::{ClusterId, Epoch, PublicKey, ServerId};
 
 #[derive(Clone, Debug)]
 pub(super) struct View {
-    /// Known for good after the first admission.
+    /// The cluster and server id, known from the first admission on.
     pub(super) bound: Option<(ClusterId, ServerId)>,
-    /// Nothing until this process was admitted: reads are served before that, writes are not.
+    /// `None` until this process is admitted. Before that, only reads are served.
     pub(super) epoch: Option<Epoch>,
-    /// The file servers, as the directory last told them. Never from a request.
+    /// The file servers, as the directory last reported them. Never taken from a request.
     pub(super) servers: Arc<BTreeMap<ServerId, ServerEntry>>,
     /// The URLs of the directory nodes.
     pub(super) nodes: Arc<Vec<String>>,
     /// How often the directory wants the whole inventory.
     pub(super) inventory: Duration,
-    /// Whom the leader believes, as it last said, and where it was asked.
+    /// The leader's URL and the CAs that it last reported trusting.
     pub(super) believed: Option<(String, Vec<PublicKey>)>,
-    /// The disk has not answered for so long that this server is to be taken for dead.
+    /// The disk has been unresponsive for so long that this server should count as dead.
     pub(super) hangs: bool,
     /// The copies are still being verified after a power cut.
     pub(super) doubts: bool,
@@ -30,7 +30,7 @@ pub(super) struct View {
 }
 
 impl View {
-    /// Before the first word of a directory node.
+    /// The view before any response from a directory node.
     pub(super) fn new(bound: Option<(ClusterId, ServerId)>) -> Self {
         Self {
             bound,
@@ -45,7 +45,7 @@ impl View {
         }
     }
 
-    /// Why another file server should not be stopped yet on this one's account, for `/readyz`.
+    /// The reason why `/readyz` fails, so that no other file server is stopped yet.
     pub(super) const fn not_ready(&self) -> Option<&'static str> {
         if self.hangs {
             Some("the disk does not respond")
@@ -58,7 +58,7 @@ impl View {
         }
     }
 
-    /// Takes in what a directory node said. One that lags behind may still name an older epoch of a server.
+    /// Replaces the server list, but keeps entries with a newer epoch, because the reporting node may lag.
     pub(super) fn learn_servers(&mut self, told: Vec<ServerEntry>) {
         let mut servers = BTreeMap::new();
         for entry in told {

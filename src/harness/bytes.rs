@@ -1,4 +1,4 @@
-//! Bytes in files and on disks.
+//! Helpers for test data, digests and files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

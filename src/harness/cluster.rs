@@ -20,12 +20,12 @@ use tempfile::TempDir;
 use crate::setup::Setup;
 use crate::{DEADLINE, Port, Process, until};
 
-/// Longer than a node ever takes for an answer without a file's bytes: whoever asks in a loop asks again.
+/// Longer than a node takes for any response without file data. Callers that poll simply retry.
 const ANSWER: Duration = Duration::from_secs(30);
-/// Longer than a gibibyte takes on a busy machine: no test hangs for ever.
+/// Longer than transferring 1 GiB takes on a busy machine. It keeps tests from hanging forever.
 const TRANSFER: Duration = Duration::from_secs(1_200);
 const KEY: &str = "Idempotency-Key";
-/// Sent to whoever has metrics; it counts where a cluster is on more than this machine's loopback.
+/// The bearer token of every metrics request. It is required only if the cluster listens beyond loopback.
 pub const METRICS_TOKEN: &str = "of-the-tests-0123456789";
 /// The one setting in which test clusters differ from the shipped defaults. The default `storage.reserve` is 5 % of the
 /// disk and at least 1 GiB, so with it every write would fail on a small or nearly full temporary file system.
@@ -59,7 +59,7 @@ impl Cluster {
         cluster
     }
 
-    /// The first start of one that is prepared, up to its admin's account.
+    /// Starts a prepared cluster for the first time, and creates its admin.
     pub async fn open(&mut self) {
         self.start_all();
         self.wait_ready().await;
@@ -67,7 +67,7 @@ impl Cluster {
         self.wait_for_servers(self.servers.len()).await;
     }
 
-    /// Everything but the start.
+    /// Creates the folders and configuration, but starts no process.
     pub fn prepare(setup: &Setup) -> Self {
         let dir = TempDir::new().expect("a temporary directory");
         let secret = hex::encode(SharedClock::system().random::<32>());
@@ -90,12 +90,12 @@ impl Cluster {
         self.nodes.iter_mut().chain(&mut self.servers).for_each(Process::kill);
     }
 
-    /// Every directory node that runs is ready.
+    /// Waits until every running directory node is ready.
     pub async fn wait_ready(&self) {
         self.wait_ready_after("its start").await;
     }
 
-    /// As [`Self::wait_ready`], with a word of what came before.
+    /// Like [`Self::wait_ready`]. `what` names the preceding event in the failure message.
     pub async fn wait_ready_after(&self, what: &str) {
         for node in self.nodes.iter().filter(|node| node.is_started()) {
             let url = format!("{}/readyz", node.url);
@@ -120,7 +120,7 @@ impl Cluster {
         }
     }
 
-    /// The position of the node that leads, as the others see it.
+    /// Waits until the running nodes agree on a leader, and returns its index in `nodes`.
     pub async fn leader(&self) -> usize {
         let mut leader = 0;
         until("the running nodes agree on a leader", async || {
@@ -136,7 +136,7 @@ impl Cluster {
         leader
     }
 
-    /// A node that does not lead.
+    /// The index of a node that is not the leader.
     pub async fn follower(&self) -> usize {
         (self.leader().await + 1) % self.nodes.len()
     }
@@ -145,12 +145,12 @@ impl Cluster {
         &self.nodes[node].url
     }
 
-    /// Where clients of S3 reach a directory node.
+    /// The URL of a directory node's S3 API.
     pub fn s3_url(&self, node: usize) -> String {
         self.nodes[node].ports[2].url()
     }
 
-    /// Where the members of the cluster reach a directory node.
+    /// The URL at which cluster members reach a directory node.
     pub fn member_url(&self, node: usize) -> String {
         self.nodes[node].ports[1].member_url()
     }
@@ -159,18 +159,18 @@ impl Cluster {
         CertificateAuthority::new(&ClusterSecret::parse(&self.secret).expect("it is one")).expect("an authority")
     }
 
-    /// A client that believes the cluster's authority, and shows no certificate.
+    /// A client that trusts the cluster's CA and presents no certificate.
     pub fn stranger(&self) -> reqwest::Client {
         client_of(Credentials::new(self.authority().public(), SharedClock::system()))
     }
 
-    /// A client that calls directory nodes as this member, with a certificate that the cluster's authority has signed.
+    /// A client that calls directory nodes as this member, with a certificate from the cluster's CA.
     pub fn member(&self, identity: Identity) -> reqwest::Client {
         let credentials = Credentials::issued(&self.authority(), identity, &SharedClock::system());
         client_of(credentials.expect("a certificate"))
     }
 
-    /// A client that calls a file server, and no other, as this member.
+    /// A client that calls only the file server at index `at`, as this member.
     pub fn to_server(&self, identity: Identity, at: usize) -> reqwest::Client {
         let kept = fs::read(self.servers[at].data.join("server.json")).expect("it has an identity");
         let kept: Value = serde_json::from_slice(&kept).expect("JSON");
@@ -180,14 +180,14 @@ impl Cluster {
         members.member(Identity::FileServer(uuid)).expect("an HTTP client")
     }
 
-    /// Gives a file server another join token: with an empty disk it is a new one.
+    /// Writes a new join token for a file server, which joins as a new server if its disk is empty.
     pub fn renew_token(&self, at: usize) {
         let secret = ClusterSecret::parse(&self.secret).expect("it is one");
         let file = self.dir.path().join(format!("{}.token", self.servers[at].name));
         write_secret(&file, join_token(&secret, None).as_str());
     }
 
-    /// A client that calls directory nodes with the very certificate of a file server.
+    /// A client that calls directory nodes with a file server's own certificate.
     pub fn as_server(&self, at: usize) -> reqwest::Client {
         let kept = fs::read(self.servers[at].data.join("credentials.json")).expect("it has joined");
         let kept: Value = serde_json::from_slice(&kept).expect("JSON");
@@ -200,7 +200,7 @@ impl Cluster {
         client_of(credentials)
     }
 
-    /// A client with the deadlines of the command line, that is told of all nodes.
+    /// An admin's client for all nodes, with the CLI's timeouts.
     pub fn client(&self) -> Directory {
         let urls = self.nodes.iter().map(|node| node.url.parse().expect("a url")).collect();
         Directory::new(urls, Some(self.admin.token.clone())).expect("a client")
@@ -216,7 +216,7 @@ impl Cluster {
             self.insisted(0, |node| self.call(None, node, "/signup", body).header(KEY, key)).await
         };
         let (mut status, mut account) = sign_up(&body, &key).await;
-        // A cluster that was restored has accounts that nobody here has made.
+        // A restored cluster already has accounts, so it refuses the setup code.
         if status == 403 && self.admin.id == 0 {
             body["setup_code"] = Value::Null;
             (status, account) = sign_up(&body, &fresh_key()).await;
@@ -225,14 +225,14 @@ impl Cluster {
         self.log_in(name).await
     }
 
-    /// What the first account is made with.
+    /// The code that authorizes the first signup.
     pub fn setup_code(&self) -> String {
         SetupCode::of(&ClusterSecret::parse(&self.secret).expect("a valid secret")).to_string()
     }
 
     pub async fn log_in(&self, name: &str) -> User {
         let body = json!({"username": name, "password": PASSWORD});
-        // Another session does no harm.
+        // A retry may open a second session, which is harmless.
         let (status, login) = self.insisted(0, |node| self.call(None, node, "/login", &body)).await;
         assert_eq!(status, 200, "{name} logs in: {login}");
         let token = login["token"].as_str().expect("a token").to_owned();
@@ -249,19 +249,19 @@ impl Cluster {
         answer(request.timeout(ANSWER)).await
     }
 
-    /// `POST` of JSON as a user. Status 0 says that there was no answer.
+    /// `POST` of JSON as a user. Status 0 means that there was no response.
     pub async fn post(&self, user: &User, node: usize, call: &str, body: &Value) -> (u16, Value) {
         answer(self.call(Some(user), node, call, body)).await
     }
 
-    /// As [`Self::post`], but a change whose outcome nobody can tell is asked for again, at the next node, as the command
-    /// line's client does: an election is no failure.
+    /// Like [`Self::post`], but retries an unknown outcome at the next node, as the CLI does, so that an election does
+    /// not fail the test.
     pub async fn insist(&self, user: &User, node: usize, call: &str, body: &Value) -> (u16, Value) {
         let key = fresh_key();
         self.insisted(node, |node| self.call(Some(user), node, call, body).header(KEY, &key)).await
     }
 
-    /// As [`Self::put`] without headers, and as [`Self::insist`].
+    /// Like [`Self::put`] without headers, but retries like [`Self::post_with_retry`].
     pub async fn insist_put(&self, user: &User, node: usize, call: &str, bytes: &[u8]) -> (u16, Value) {
         let key = fresh_key();
         self.insisted(node, |node| self.upload(user, node, call, bytes.to_vec()).header(KEY, &key).timeout(DEADLINE))
@@ -273,7 +273,7 @@ impl Cluster {
         loop {
             if self.nodes[at].is_started() {
                 let (status, said) = answer(request(at)).await;
-                // Passwords wait for the processor, which other tests may have.
+                // Password hashing queues for the CPU, which other tests may be using.
                 let is_busy = status == 429 && said["detail"].to_string().contains("logins at once");
                 if !is_busy && !matches!(status, 0 | 503 | 504) {
                     return (status, said);
@@ -311,7 +311,7 @@ impl Cluster {
         self.http.put(format!("{}{call}", self.url(node))).bearer_auth(&user.token).body(bytes)
     }
 
-    /// The bytes of a file, or the status that was answered instead.
+    /// The bytes of a file, or the error status.
     pub async fn read(&self, user: &User, node: usize, path: &str) -> Result<Vec<u8>, u16> {
         let call = format!("{}/read?path={path}", self.url(node));
         let answer = self.http.get(call).bearer_auth(&user.token).send().await.map_err(|_| 0_u16)?;
@@ -322,12 +322,12 @@ impl Cluster {
         Ok(answer.bytes().await.map_err(|_| 0_u16)?.to_vec())
     }
 
-    /// What a process tells Prometheus.
+    /// The Prometheus metrics of a process.
     pub async fn metrics(&self, process: &Process) -> String {
         self.try_metrics(process).await.expect("metrics are served")
     }
 
-    /// Nothing while it does not run.
+    /// Returns `None` if the request fails, such as while the process is down.
     pub async fn try_metrics(&self, process: &Process) -> Option<String> {
         let request =
             self.http.get(format!("{}/metrics", process.metrics())).bearer_auth(METRICS_TOKEN).timeout(ANSWER);
@@ -423,7 +423,7 @@ fn client_of(credentials: Credentials) -> reqwest::Client {
     Members::new(credentials, |client| client.timeout(TRANSFER)).of(Expected::AnyDirectory).expect("an HTTP client")
 }
 
-/// A token for one file server, good for an hour.
+/// A join token for one file server, valid for an hour.
 pub fn join_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> SignedToken {
     let clock = SharedClock::system();
     let authority = CertificateAuthority::new(secret).expect("an authority").public();
@@ -431,7 +431,7 @@ pub fn join_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> Signe
     JoinToken { authority, id: TokenId(clock.random_u128()), ends_ms, replaces }.sign(secret)
 }
 
-/// The status and what came with it. Status 0 says that there was no answer.
+/// Sends a request and returns the status and JSON body. Status 0 means that there was no response.
 async fn answer(request: RequestBuilder) -> (u16, Value) {
     match request.send().await {
         Ok(answer) => (answer.status().as_u16(), answer.json().await.unwrap_or(Value::Null)),
@@ -439,7 +439,7 @@ async fn answer(request: RequestBuilder) -> (u16, Value) {
     }
 }
 
-/// For its owner alone, as the program asks of it.
+/// Writes a file with mode 0600, which the program requires for secrets.
 pub fn write_secret(file: &Path, text: &str) {
     fs::write(file, text).expect("the secret is written");
     fs::set_permissions(file, fs::Permissions::from_mode(0o600)).expect("its mode is set");

@@ -1,4 +1,4 @@
-//! Strangers who hold connections.
+//! Clients that hold connections open, for tests of the connection limits.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,24 +13,24 @@ use tokio::task::JoinHandle;
 use crate::{Cluster, until};
 
 const STRANGERS: usize = 1_100;
-/// How many connections a crowd makes at one port in half a second at first, and later, where they were closed. What is
-/// shown here is what held connections do; a machine is also made busy by who opens enough of them.
+/// Connections opened per port in half a second: initially, and later to replace closed ones. The rate is limited
+/// because the tests concern held connections, not the CPU load of opening them.
 const AT_FIRST: usize = 100;
 const AGAIN: usize = 10;
 
-/// Where each process of a cluster listens.
+/// The listening addresses of all processes of a cluster.
 pub fn addresses(cluster: &Cluster) -> Vec<SocketAddr> {
     let processes = cluster.nodes.iter().chain(&cluster.servers);
     processes.flat_map(|process| &process.ports).map(|port| port.address().parse().expect("an address")).collect()
 }
 
-/// What a stranger does with a connection.
+/// The way in which an unauthenticated client stalls its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Manner {
     Idle,
     HalfHead,
     HalfBody,
-    /// Asks for much and reads nothing of it.
+    /// Requests large responses and never reads them.
     Unread,
 }
 
@@ -42,16 +42,16 @@ impl Manner {
             Self::Idle => Vec::new(),
             Self::HalfHead => b"GET /healthz HTTP/1.1\r\nhost: x\r\nx-half:".to_vec(),
             Self::HalfBody => {
-                // At each port somebody reads the body of one of these.
+                // On each port, a handler reads the body of such a request.
                 b"POST /login HTTP/1.1\r\nhost: x\r\ncontent-length: 900000\r\n\r\n{\"username\": \"".to_vec()
             }
-            // No port answers a stranger with much, but for the one with the metrics.
+            // Only the metrics port sends a large response to an unauthenticated client.
             Self::Unread => b"GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n".repeat(8),
         }
     }
 }
 
-/// Connections that are held at a port, and made again where they are closed.
+/// Connections that are held open at each port, and reopened when they are closed.
 pub struct Crowd {
     tasks: Vec<JoinHandle<()>>,
     made: Vec<Arc<AtomicU64>>,
@@ -68,7 +68,7 @@ impl Crowd {
         crowd
     }
 
-    /// Until it has tried to open as many as it is to hold, everywhere.
+    /// Waits until the full number of connections has been attempted at every port.
     pub async fn stands(&self) {
         until("the crowd stands", async || {
             self.made.iter().all(|made| made.load(Ordering::Relaxed) >= STRANGERS as u64)
@@ -108,14 +108,14 @@ async fn hold(address: SocketAddr, says: Vec<u8>, made: Arc<AtomicU64>) {
     }
 }
 
-/// With little room for what comes, so that what is not read soon waits at its sender.
+/// Connects with a small receive buffer, so that unread data soon blocks the sender.
 async fn connect(address: SocketAddr) -> std::io::Result<TcpStream> {
     let socket = TcpSocket::new_v4()?;
     socket.set_recv_buffer_size(4096)?;
     socket.connect(address).await
 }
 
-/// Downloads of a user who reads no more than their beginning: as many as he is let have, of so many.
+/// Starts `count` downloads without reading their bodies, and returns those that the node accepted.
 pub async fn unread_downloads(to: SocketAddr, token: &str, path: &str, count: usize) -> Vec<TcpStream> {
     let request = format!("GET /read?path={path} HTTP/1.1\r\nhost: x\r\nauthorization: Bearer {token}\r\n\r\n");
     let begin = async |_| {
@@ -137,7 +137,7 @@ pub async fn unread_downloads(to: SocketAddr, token: &str, path: &str, count: us
     held
 }
 
-/// Nothing is taken from it, so that who reads nothing goes on doing so.
+/// Only peeks, so that an unread connection stays unread.
 fn is_closed(stream: &TcpStream) -> bool {
     use futures_util::FutureExt as _;
     let mut byte = [0];

@@ -1,5 +1,5 @@
-//! An issuer of OpenID Connect with real keys and a real socket, which lets everybody in as whom the test says, and lies as
-//! the test says.
+//! A mock OpenID Connect provider with real keys and a real socket. The test chooses the user who logs in, and can
+//! override any claim.
 
 use std::collections::HashMap;
 use std::fs::{self, Permissions};
@@ -21,14 +21,14 @@ use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-/// What the issuer calls the cluster, and the secret that the two share.
+/// The cluster's client id and client secret at the provider.
 pub const CLIENT: &str = "files of the tests";
 const SECRET: &str = "a:secret with/signs";
 
 pub struct Issuer {
     pub url: String,
     state: Arc<Shared>,
-    /// What serves it; nothing while it is down.
+    /// The runtime of the HTTP server, or `None` while the provider is stopped.
     runtime: Option<Runtime>,
     dir: TempDir,
 }
@@ -40,13 +40,13 @@ struct Shared {
 }
 
 struct Told {
-    /// What tokens say beside what each has to: who it is.
+    /// The claims that identify the user, in addition to the mandatory claims.
     person: Value,
-    /// What is put over that at last, for whoever lies.
+    /// Claims that are applied last, to produce invalid tokens.
     lie: Value,
     /// Claims that only the UserInfo endpoint returns; `None` makes it fail.
     user_info: Option<Value>,
-    /// The key that signs.
+    /// The number of the signing key.
     key: u8,
     codes: HashMap<String, HashMap<String, String>>,
 }
@@ -59,7 +59,7 @@ impl Shared {
 
 impl Issuer {
     pub fn start() -> Self {
-        // Taken and given back, so that it can begin when the clusters know of it.
+        // Bind first, because the provider's URL contains the port.
         let free = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let url = format!("http://{}", free.local_addr().expect("it is bound"));
         let told =
@@ -74,7 +74,7 @@ impl Issuer {
         issuer
     }
 
-    /// What a directory node has to know of it.
+    /// The environment variables that configure a directory node for this provider.
     pub fn environment(&self) -> [(&'static str, String); 3] {
         [
             ("RINGMASTER__OIDC__ISSUER", self.url.clone()),
@@ -101,10 +101,11 @@ impl Issuer {
         self.runtime = Some(runtime);
     }
 
-    /// With all of its connections.
+    /// Stops the server and closes all its connections.
     pub fn stop(&mut self) {
         let runtime = self.runtime.take().expect("it runs");
-        // It answers nothing once this returns. A runtime may not be waited for within another one.
+        // The provider must not respond once this returns. A runtime cannot be dropped inside another runtime, so use a
+        // thread.
         std::thread::spawn(move || drop(runtime)).join().expect("its threads end");
     }
 
@@ -121,14 +122,14 @@ impl Issuer {
         self.serve(listener);
     }
 
-    /// Whoever logs in from now on is this person.
+    /// Sets the user for all later logins.
     pub fn lets_in(&self, subject: &str, name: &str, more: Value) {
         let mut person = json!({"sub": subject, "preferred_username": name});
         put(&mut person, &more);
         self.state.told().person = person;
     }
 
-    /// Its tokens say this from now on, whatever is true.
+    /// Overrides these claims in all later tokens.
     pub fn lies(&self, lie: Value) {
         self.state.told().lie = lie;
     }
@@ -142,7 +143,7 @@ impl Issuer {
         self.state.asked_for_keys.load(Ordering::Relaxed)
     }
 
-    /// What a program has.
+    /// A signed token with these additional claims, as a program would present it.
     pub fn token(&self, claims: &Value) -> String {
         let told = self.state.told();
         let mut all = self.state.claims(&told, None);
@@ -150,7 +151,7 @@ impl Issuer {
         signed(told.key, &json!({"alg": "EdDSA", "kid": told.key.to_string()}), &all)
     }
 
-    /// The same with another head, and another's signature.
+    /// A token with the given header, signed with the given key.
     pub fn forged(&self, head: &Value, key: u8) -> String {
         signed(key, head, &self.state.claims(&self.state.told(), None))
     }
@@ -226,7 +227,7 @@ fn fields(text: &str) -> HashMap<String, String> {
     url::form_urlencoded::parse(text.as_bytes()).into_owned().collect()
 }
 
-/// It asks nobody for a password.
+/// The authorization endpoint. It requires no password.
 async fn authorize(State(issuer): State<Arc<Shared>>, RawQuery(query): RawQuery) -> Response {
     let asked = fields(&query.unwrap_or_default());
     let is = |name: &str, value: &str| asked.get(name).is_some_and(|said| said == value);
@@ -249,7 +250,7 @@ async fn authorize(State(issuer): State<Arc<Shared>>, RawQuery(query): RawQuery)
     (StatusCode::FOUND, [(header::LOCATION, back.to_string())]).into_response()
 }
 
-/// A code is good for once, and for who has begun.
+/// The token endpoint. A code is valid once, and only for the client that started the login.
 async fn token(State(issuer): State<Arc<Shared>>, headers: HeaderMap, body: String) -> Response {
     let refused = |error: &str| (StatusCode::BAD_REQUEST, Json(json!({"error": error}))).into_response();
     let encoded = |text: &str| url::form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();

@@ -1,4 +1,4 @@
-//! Network namespaces that can be cut off from one another and joined again, at any moment and in one direction alone.
+//! Network namespaces that can be partitioned and reconnected at any time, in one or both directions.
 //!
 //! ```text
 //!             mainland (this namespace)
@@ -8,12 +8,12 @@
 //!      island 0  1  2 …          one namespace each
 //! ```
 //!
-//! A cut is a rule of the router's that throws the packets from one address to another away, without a word to the
-//! sender, as a broken switch would. The router is a namespace of its own, so nothing of the machine's own network is
-//! changed. It needs root and `ip`; where these are missing, `rise` says so and gives nothing.
+//! In the diagram, the mainland is the host and each island is a namespace. A partition is a router rule that silently
+//! drops the packets from one address to another, as a broken switch would. The router has its own namespace, so these
+//! rules do not affect the host. This needs root and `ip`; without them, `create` reports a skip and returns `None`.
 //!
-//! A cut in one direction loses packets, not messages: TCP's acknowledgements are lost as well, so the other direction
-//! carries what goes over connections that are there, for a while, and no new connection.
+//! A one-way partition drops packets, not messages. TCP acknowledgements are lost too, so in the other direction
+//! existing connections work only for a while, and new connections fail.
 
 use std::fs::File;
 use std::process::{Command, Stdio};
@@ -23,19 +23,19 @@ use ringmaster_testkit::skip::skip;
 
 const MAX_ISLANDS: usize = 8;
 
-/// Somewhere on the map.
+/// The host or one of the namespaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
     Mainland,
     Island(usize),
 }
 
-/// A router and its islands. Gone when this is dropped.
+/// A router and the namespaces that it connects. They are removed on drop.
 pub struct Islands {
     name: String,
     net: u8,
     count: usize,
-    /// No other test has this net.
+    /// Reserves the subnet for this test.
     _lock: File,
 }
 
@@ -51,7 +51,8 @@ fn ip_with(arguments: &[&str]) -> Result<(), String> {
 }
 
 impl Islands {
-    /// Islands that all reach one another and the mainland. Where that is not permitted it says so, and gives none.
+    /// Creates namespaces that can reach each other and the host. If that is not permitted, reports a skip and returns
+    /// `None`.
     pub fn rise(count: usize) -> Option<Self> {
         assert!(count <= MAX_ISLANDS, "a net has four addresses for each");
         let locks = std::env::temp_dir().join("ringmaster-test-nets");
@@ -117,10 +118,10 @@ impl Islands {
         format!("10.213.{}.{last}", self.net)
     }
 
-    /// Nothing arrives at `to` any more that `from` sends.
+    /// Drops all packets from `from` to `to`.
     pub fn mute(&self, from: Place, to: Place) {
         let rule = self.rule(from, to);
-        // Once, however often it is said.
+        // Delete any existing rule, so that repeated calls add no duplicate.
         drop(ip(&format!("-n {}r rule del {rule}", self.name)));
         ip(&format!("-n {}r rule add {rule}", self.name)).expect("nothing arrives any more");
     }
@@ -129,13 +130,13 @@ impl Islands {
         format!("from {} to {} pref 100 blackhole", self.address(from), self.address(to))
     }
 
-    /// In both directions.
+    /// Blocks both directions.
     pub fn cut(&self, one: Place, other: Place) {
         self.mute(one, other);
         self.mute(other, one);
     }
 
-    /// Cuts every one of some islands off from every one of others.
+    /// Disconnects every namespace in `some` from every namespace in `others`.
     pub fn part(&self, some: &[usize], others: &[usize]) {
         for one in some {
             for other in others {
@@ -144,13 +145,13 @@ impl Islands {
         }
     }
 
-    /// All reach all.
+    /// Removes all partitions.
     pub fn heal(&self) {
         while ip(&format!("-n {}r rule del pref 100", self.name)).is_ok() {}
     }
 
-    /// Those whom `islanders` names each go to their island, the others stay on the mainland. The configurations were
-    /// written for loopback; a port belongs to one process, so each address can be told from the others.
+    /// Moves the processes named in `assignments` into their namespaces; the others stay on the host. Rewrites the
+    /// loopback addresses in the configurations, which is unambiguous because each port belongs to one process.
     pub fn settle(&self, cluster: &mut Cluster, islanders: &[(&str, usize)]) {
         let mut moves = Vec::new();
         let token = cluster.dir.path().join("metrics.token");
@@ -166,7 +167,7 @@ impl Islands {
             if process.serves_users() {
                 process.set_environment("RINGMASTER__INSECURE", "true".to_owned());
             }
-            // Nobody who has no token reads them on a network.
+            // Beyond loopback, reading metrics requires a token.
             process.set_environment("RINGMASTER__METRICS__TOKEN_FILE", token.display().to_string());
         }
         for process in cluster.nodes.iter().chain(&cluster.servers) {
@@ -179,7 +180,7 @@ impl Islands {
 
 impl Islands {
     fn sink(&self, count: usize) {
-        // A cable goes with its other end, and a route with its cable.
+        // Deleting one end of a veth pair also deletes its other end and its routes.
         drop(ip(&format!("link del {}m", self.name)));
         drop(ip(&format!("netns del {}r", self.name)));
         for island in 0..count {

@@ -1,5 +1,5 @@
-//! Small copies on a file server's disk, read from its packs without its index: what `src/fileserver/store/packs` says of their
-//! form, written down a second time.
+//! Reads small copies from a file server's packs without using its index. This is an independent parser of the format
+//! in `src/fileserver/store/packs`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use super::{files_below, sha256, trailer};
 
 const HEAD: usize = 92;
 
-/// A copy, and where it lies.
+/// A packed copy and its position in a segment file.
 pub struct Packed {
     pub file: PathBuf,
     pub content: Range<usize>,
@@ -25,7 +25,7 @@ pub fn packed_below(data_dir: &Path) -> BTreeMap<String, Packed> {
     segments.sort();
     let mut copies: BTreeMap<String, Packed> = BTreeMap::new();
     for file in segments {
-        // One that was cleared up meanwhile is none any more.
+        // A segment that was removed meanwhile counts as empty.
         let segment = fs::read(&file).unwrap_or_default();
         let mut at = 0;
         while segment.get(at..at + 4) == Some(b"RMpk") && at + HEAD <= segment.len() {
@@ -55,11 +55,11 @@ impl super::Cluster {
         for (at, server) in self.servers.iter().enumerate() {
             for file in files_below(&server.data.join("blobs")) {
                 let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default().to_owned();
-                // What is deleted while this looks is not there.
+                // Skip files that are deleted during the scan.
                 if name.len() == 32
                     && let Ok(bytes) = fs::read(&file)
                 {
-                    // A file without a trailer has the digest of no blob.
+                    // A file without a trailer gets an empty digest, which matches no blob.
                     found.push((at, name, trailer::blob_in(&bytes).map(sha256).unwrap_or_default()));
                 }
             }

@@ -1,8 +1,7 @@
-//! The processes of a cluster, and ports that nobody else has.
+//! The processes of a cluster, and exclusively reserved ports.
 //!
-//! Ports come from below the kernel's ephemeral range, so that no outgoing connection takes one, and each is held by a
-//! file lock for as long as its cluster lives, so that no other test does, in this process or another. A process that
-//! is killed comes back on its old port.
+//! Ports lie below the kernel's ephemeral range, so that no outgoing connection takes them. A file lock reserves each
+//! port against other tests, in any process, while its cluster exists. A killed process restarts on its old port.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -26,11 +25,11 @@ pub struct Process {
     environment: Vec<(&'static str, String)>,
     child: Option<Child>,
     pub ports: Vec<Port>,
-    /// The network namespace that it runs in, where it is not this one.
+    /// The network namespace to run in, if it differs from the test's.
     pub namespace: Option<String>,
-    /// How many files and connections it may have open, where that is not what this process may.
+    /// The limit of open file descriptors, if it differs from the test's.
     pub descriptors: Option<u32>,
-    /// The release that it runs: this one's, where nobody puts another.
+    /// The binary to run; by default the binary under test.
     pub binary: PathBuf,
     /// A program and its arguments that run the binary under the same process id, such as `strace -D`. Usually empty.
     pub launcher: Vec<String>,
@@ -96,7 +95,7 @@ impl Process {
         self.verb == "directory"
     }
 
-    /// Where it tells its metrics. Its port is the last one; the others are beside it, wherever that is.
+    /// The base URL of the metrics listener: the process's last port, on the same host as `url`.
     pub fn metrics(&self) -> String {
         let at = self.ports.last().expect("each process has a port for them").address();
         let (own, port) = at.rsplit_once(':').expect("a port");
@@ -104,24 +103,24 @@ impl Process {
         format!("http://{}:{port}", called.map_or(own, |(host, _)| host))
     }
 
-    /// What a file server has written down of itself.
+    /// The contents of a file server's `server.json`.
     pub fn identity(&self) -> serde_json::Value {
         serde_json::from_slice(&std::fs::read(self.data.join("server.json")).expect("it is there")).expect("JSON")
     }
 
-    /// While it does not run.
+    /// Changes a field of `server.json`. The process must be stopped.
     pub fn change_identity(&self, key: &str, value: impl Into<serde_json::Value>) {
         let mut identity = self.identity();
         identity[key] = value.into();
         std::fs::write(self.data.join("server.json"), identity.to_string()).expect("written");
     }
 
-    /// From its next start on.
+    /// Takes effect at the next start.
     pub fn set_environment(&mut self, key: &'static str, value: String) {
         self.environment.push((key, value));
     }
 
-    /// `kill -9`, and wait until it is gone.
+    /// Sends `SIGKILL` and waits for the process to exit.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             let _ = child.kill();
@@ -129,7 +128,7 @@ impl Process {
         }
     }
 
-    /// Waits until it ends by itself; its exit code.
+    /// Waits for the process to exit by itself, and returns its exit code.
     pub async fn wait_exit(&mut self) -> Option<i32> {
         self.wait_exit_within(DEADLINE).await
     }
@@ -190,7 +189,7 @@ impl Drop for Process {
     }
 }
 
-/// A port that nobody else uses while this lives.
+/// A port that is reserved until this value is dropped.
 pub struct Port {
     number: u16,
     _lock: File,
@@ -204,7 +203,7 @@ impl Port {
         Self::take_all(&[0]).remove(0)
     }
 
-    /// Those that are so far above the first.
+    /// Reserves the ports at the given offsets from a common base port.
     pub fn take_all(above: &[u16]) -> Vec<Self> {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let start = (std::process::id() as u16).wrapping_mul(37);

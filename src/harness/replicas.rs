@@ -1,4 +1,4 @@
-//! Whether every file has its copies, found on the disks themselves, without asking the product but for the list.
+//! Checks on the disks that every file has its copies. Only the list of files and their servers comes from the cluster.
 
 use std::collections::BTreeMap;
 
@@ -12,14 +12,15 @@ use crate::{Cluster, User, until};
 pub struct Listed {
     pub path: String,
     pub sha256: String,
-    /// Servers whose copies count.
+    /// The servers with a valid copy.
     pub counted: Vec<u64>,
-    /// All that the record names.
+    /// All servers in the file's record.
     pub named: Vec<u64>,
 }
 
 impl Cluster {
-    /// The response to a request that has to succeed. It waits for a leader, which a busy machine can cost the cluster.
+    /// The response to a request that must succeed. Retries while there is no leader, which can happen on a busy
+    /// machine.
     async fn get_despite_election(&self, user: &User, node: usize, call: &str) -> Value {
         let deadline = std::time::Instant::now() + super::DEADLINE;
         loop {
@@ -32,7 +33,7 @@ impl Cluster {
         }
     }
 
-    /// Every file of a user, with its copies as any running node tells them.
+    /// Every file of a user, with its copies as a running node reports them.
     pub async fn listed(&self, user: &User) -> Vec<Listed> {
         let at = (0..self.nodes.len()).find(|at| self.nodes[*at].is_started()).expect("a node runs");
         let (mut listed, mut cursor) = (Vec::new(), String::new());
@@ -50,14 +51,14 @@ impl Cluster {
         }
     }
 
-    /// From here on what is replaced or deleted is gone: the disks hold what files name now, and nothing else.
+    /// Turns off versions and the trash, so that the disks keep only the current contents of files.
     pub async fn keep_nothing(&self) {
         let policy = serde_json::json!({"versions_keep": 0, "trash_ms": 0});
         let (status, answer) = self.post(&self.admin, 0, "/admin/policy", &policy).await;
         assert_eq!(status, 200, "{answer}");
     }
 
-    /// The sizes of a user's files, one copy each.
+    /// The total size of a user's files, counting one copy of each.
     pub async fn total_bytes(&self, user: &User) -> u64 {
         let at = (0..self.nodes.len()).find(|at| self.nodes[*at].is_started()).expect("a node runs");
         let (mut total, mut cursor) = (0, String::new());
@@ -73,8 +74,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until each of the user's files has `copies` copies that count, on servers that run, and their bytes are on
-    /// these servers' disks.
+    /// Waits until each of the user's files has `copies` valid copies on running servers, and their bytes are on those
+    /// servers' disks.
     pub async fn wait_whole(&self, user: &User, copies: usize) {
         let mut last = String::new();
         until(&format!("every file has {copies} copies"), async || match self.first_lack(user, copies).await {
@@ -90,7 +91,7 @@ impl Cluster {
         .await;
     }
 
-    /// What is missing, if anything is.
+    /// Describes the first file that does not have exactly `copies` copies, if any.
     pub async fn first_lack(&self, user: &User, copies: usize) -> Option<String> {
         let positions = self.positions().await;
         let listed = self.listed(user).await;
@@ -118,7 +119,7 @@ impl Cluster {
         None
     }
 
-    /// Waits until the disks of the running servers hold nothing but what records name.
+    /// Waits until the disks of the running servers hold only the recorded copies of the user's files.
     pub async fn wait_no_orphans(&self, user: &User) {
         let mut last = 0;
         until("nothing is on the disks but what files name", async || {

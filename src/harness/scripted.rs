@@ -1,5 +1,5 @@
-//! A node that answers as it is told: for what a real one does only now and then, such as breaking off in
-//! mid-answer. It stands in for no part of Ringmaster's behaviour; whole clusters are tested elsewhere.
+//! A mock node that follows a script, for behaviour that a real node shows only rarely, such as an interrupted
+//! response. It does not model Ringmaster's logic; real clusters are tested elsewhere.
 
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -46,12 +46,12 @@ impl Seen {
     }
 }
 
-/// What the node does with a request.
+/// The node's reaction to a request.
 pub enum Play {
     Answer(Response<Body>),
-    /// Closes the connection without an answer.
+    /// Closes the connection without a response.
     HangUp,
-    /// Keeps the connection and never answers.
+    /// Keeps the connection open and never responds.
     Hang,
 }
 
@@ -78,7 +78,7 @@ impl Play {
     pub fn broken_body(status: u16, headers: &[(&str, String)], bytes: &[u8]) -> Self {
         let bytes = Bytes::copy_from_slice(bytes);
         let broken = stream::iter([Ok(bytes)]).chain(stream::once(async {
-            // Lets the bytes leave before the connection goes.
+            // Let the bytes be sent before the connection is closed.
             tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             Err(io::Error::other("scripted"))
         }));
@@ -112,13 +112,13 @@ pub struct Node {
 
 struct State {
     script: Box<Script>,
-    /// How much of a body is read before the script is asked; the whole where it is `None`.
+    /// The number of body bytes to read before calling the script; `None` reads the whole body.
     read_at_most: Option<usize>,
     seen: Mutex<Vec<Seen>>,
     cluster: Mutex<Option<serde_json::Value>>,
-    /// How long each answer is on its way.
+    /// The delay of each response.
     way: Mutex<Duration>,
-    /// The seed of its cluster's key, and the URL that it signs as its own.
+    /// The seed of the cluster's key, and the URL that the node signs as its own.
     identity: Mutex<(u8, Url)>,
     tokens: AtomicUsize,
 }
@@ -148,7 +148,7 @@ impl Node {
         Self { url, state, task }
     }
 
-    /// What arrived so far, without `/cluster`.
+    /// The requests received so far, except for `/cluster` and `/healthz`.
     pub fn seen(&self) -> Vec<Seen> {
         self.state.seen.lock().unwrap().clone()
     }
@@ -158,17 +158,17 @@ impl Node {
         self.state.tokens.load(Ordering::Relaxed)
     }
 
-    /// From now on it has the key of another cluster with the same id. All nodes start with the key 0.
+    /// Switches to the key of another cluster with the same id. All nodes start with the key 0.
     pub fn has_key(&self, seed: u8) {
         self.state.identity.lock().unwrap().0 = seed;
     }
 
-    /// From now on it responds to challenges with the proof of the node at `url`, as a relay would.
+    /// Makes the node respond to challenges with the proof of the node at `url`, as a relay would.
     pub fn proves_as(&self, url: &Url) {
         self.state.identity.lock().unwrap().1 = url.clone();
     }
 
-    /// From now on all answers take so long, whatever is asked.
+    /// Delays all later responses, on every path.
     pub fn is_far_away(&self, way: Duration) {
         *self.state.way.lock().unwrap() = way;
     }
@@ -203,7 +203,7 @@ async fn serve(listener: TcpListener, state: Arc<State>) {
         let state = state.clone();
         let service = service_fn(move |request| answer(request, state.clone()));
         connections.spawn(async move {
-            // An error is what the script asked for.
+            // Connection errors are expected, because scripts cause them.
             let _ = http1::Builder::new().serve_connection(TokioIo::new(socket), service).await;
         });
     }
@@ -251,7 +251,7 @@ async fn answer(request: Request<hyper::body::Incoming>, state: Arc<State>) -> R
     }
 }
 
-/// The url of a port at which nobody listens.
+/// The URL of a port without a listener.
 pub async fn nobody() -> Url {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     format!("http://{}", listener.local_addr().expect("an address")).parse().expect("a url")
@@ -266,7 +266,6 @@ pub fn stat(path: &str, file_id: u64, content: &[u8]) -> serde_json::Value {
     })
 }
 
-/// The answer of `/mkdir`.
 pub fn made() -> Play {
     Play::json(201, &stat("/d", 9, b""))
 }

@@ -1,4 +1,4 @@
-//! Ports of the cluster that a test answers at: TLS with certificates of its own, as a directory node's.
+//! Mock cluster ports for tests, served over TLS with member certificates.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub fn authority(secret: &ClusterSecret) -> CertificateAuthority {
     CertificateAuthority::new(secret).expect("an authority")
 }
 
-/// Those of the directory node 1 of the cluster with this secret.
+/// The credentials of directory node 1 in the cluster with this secret.
 pub fn node_credentials(secret: &ClusterSecret) -> Credentials {
     credentials(secret, Identity::Directory(NodeId(1)))
 }
@@ -27,7 +27,7 @@ pub fn credentials(secret: &ClusterSecret, identity: Identity) -> Credentials {
     Credentials::issued(&authority(secret), identity, &SharedClock::system()).expect("a certificate")
 }
 
-/// What directory nodes sign capabilities with.
+/// The key with which directory nodes sign capabilities.
 pub fn signer(secret: &ClusterSecret) -> SigningKey {
     SigningKey::from_seed(&secret.derive("capabilities"))
 }
@@ -39,7 +39,7 @@ pub fn join_token(secret: &ClusterSecret) -> SignedToken {
     JoinToken { authority: authority(secret).public(), id, ends_ms, replaces: None }.sign(secret)
 }
 
-/// Answers for as long as the runtime runs. What a caller has [`Proven`] is an extension of its requests, in an `Option`.
+/// Serves `router` until the runtime stops. Each request carries the caller's optional [`Proven`] as an extension.
 pub fn serve(listener: TcpListener, credentials: &Credentials, router: Router) {
     let acceptor = TlsAcceptor::from(credentials.server(true).expect("a configuration"));
     tokio::spawn(async move {

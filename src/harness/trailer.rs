@@ -1,4 +1,4 @@
-//! The file of a large copy: what `src/fileserver/store/trailer.rs` says of its form, written down a second time.
+//! An independent implementation of the file format of large copies (`src/fileserver/store/trailer.rs`).
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 /// The length of the record, which ends the file.
 pub const RECORD: usize = 96;
 
-/// The blob in a file. Nothing where no trailer of the right length follows it.
+/// The blob in a file, or `None` if no trailer of the right length follows it.
 pub fn blob_in(file: &[u8]) -> Option<&[u8]> {
     let record = file.last_chunk::<RECORD>().filter(|record| record.starts_with(b"RMsc"))?;
     let size = u64::from_be_bytes(*record[44..].first_chunk()?) as usize;
@@ -19,7 +19,7 @@ pub fn read_blob(path: &Path) -> Vec<u8> {
     blob_in(&fs::read(path).expect("the file is there")).expect("it has a trailer").to_vec()
 }
 
-/// Cuts the trailer off, and answers with it.
+/// Removes the trailer from the file and returns it.
 pub fn cut_off(path: &Path) -> Vec<u8> {
     let size = read_blob(path).len();
     let trailer = fs::read(path).expect("the file is there").split_off(size);
@@ -33,7 +33,7 @@ pub fn flip_in_record(path: &Path, byte: usize) {
     fs::write(path, file).expect("written");
 }
 
-/// As formats 1 and 2 had it: the record and the checksums in a second file.
+/// Moves the record and the checksums into a second file, as in formats 1 and 2.
 pub fn move_to_sidecar(path: &Path) {
     let mut sidecar = cut_off(path);
     sidecar.rotate_right(RECORD);

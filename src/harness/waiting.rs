@@ -9,7 +9,7 @@ pub async fn until(what: &str, holds: impl AsyncFnMut() -> bool) {
     within(DEADLINE, what, holds).await;
 }
 
-/// Waits until a condition holds, for so long at most. A look at it that hangs is given up then as well.
+/// Waits until a condition holds. Panics after `limit`, even if a check hangs.
 pub async fn within(limit: Duration, what: &str, mut holds: impl AsyncFnMut() -> bool) {
     let waited = tokio::time::timeout(limit, async {
         while !holds().await {

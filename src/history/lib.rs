@@ -38,7 +38,7 @@ pub struct History {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
     Linearizable,
-    /// With an explanation.
+    /// Not linearizable, with an explanation.
     Violated(String),
     /// The search reached its limit.
     Undecided,

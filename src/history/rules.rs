@@ -20,7 +20,7 @@ pub(super) struct Refusals {
     pub is_certain: bool,
 }
 
-/// The rules, for one operation.
+/// One operation, with the rules of the tree that it applies to.
 pub(super) struct Request<'a> {
     pub rules: &'a Rules,
     pub operation: &'a Operation,
@@ -308,8 +308,8 @@ impl<'a> Judge<'a> {
         Some(item)
     }
 
-    /// Every lock in the way needs its token, and a token needs its lock to be held. A request that `relies` on
-    /// its token also needs that lock to be in the way.
+    /// Every conflicting lock needs its token, and a token needs its lock to be held. If a request `relies` on its
+    /// token, that lock must also be one of the conflicting ones.
     fn pass_locks(&mut self, token: Option<Token>, relies: bool, is_in_the_way: impl Fn(Path, Lock) -> bool) {
         let (tree, user) = (self.tree, self.user);
         let mut is_used = false;

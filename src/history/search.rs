@@ -13,7 +13,7 @@ use super::operation::{Call, FILES, Operation, Outcome, Path};
 use super::rules::Request;
 use super::tree::Rules;
 
-/// The most configurations that one search visits. They take about a second.
+/// The maximum number of configurations that one search visits. They take about a second.
 const MOST_CONFIGURATIONS: usize = 200_000;
 
 pub(super) enum Found {
@@ -55,7 +55,7 @@ struct Search<'a> {
     order: Vec<usize>,
     /// Hashes of `placed` and the state.
     visited: BTreeSet<u64>,
-    /// With the rank of its due operation in `by_return`.
+    /// The deepest dead end, with the rank of its due operation in `by_return`.
     furthest: Option<(usize, DeadEnd)>,
 }
 
@@ -152,7 +152,7 @@ fn is_known(operation: &Operation) -> bool {
     operation.outcome != Outcome::Unknown
 }
 
-/// Whether it changes nothing, wherever it is placed.
+/// Whether the operation changes nothing, wherever it is placed.
 fn is_observation(operation: &Operation) -> bool {
     !operation.call.is_change() || matches!(operation.outcome, Outcome::Refused(_))
 }

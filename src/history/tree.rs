@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::operation::{Content, Path, Permission, Session, Token, User};
 use ringmaster_protocol::problem::Code;
 
-/// What is constant about a tree.
+/// The properties of a tree that are constant during a run.
 #[derive(Clone, Copy, Debug)]
 pub struct Rules {
     pub owner: User,
@@ -59,7 +59,7 @@ pub(super) struct Lock {
     pub token: Token,
     pub holder: User,
     pub fence: LockFence,
-    /// It covers everything below its folder, not only the folder's names.
+    /// Whether the lock covers everything below its folder, not only the folder's names.
     pub deep: bool,
     pub lasts_until: Duration,
 }

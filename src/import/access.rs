@@ -17,7 +17,7 @@ use crate::settings::{ACL, OWNERSHIP, POLICY, PUBLIC_ACCESS, Setting, Status, ch
 
 pub(crate) struct Access<'a> {
     job: &'a Job<'a>,
-    /// Whether the policy here allowed anything when the run began.
+    /// Whether the destination's policy allowed anything when the run began.
     was_open: bool,
     /// Whether the import left the policy with only its `Deny` statements.
     withdrawn: OnceCell<()>,
@@ -25,14 +25,15 @@ pub(crate) struct Access<'a> {
     veto: Cell<Option<&'static str>>,
 }
 
-/// The same read on both sides.
+/// Equivalent read requests for both sides, used to compare anonymous access.
 pub(crate) struct Sample {
     subject: String,
     source: Request,
     here: Request,
 }
 
-/// The reads of a key whose histories are equal: one without a version id, and one of its oldest content.
+/// Returns sample reads for a key whose histories are equal: one without a version id, and one of its oldest version
+/// with content.
 pub(crate) fn samples_of(job: &Job<'_>, key: &str, source: &[Version], here: &[Version]) -> Vec<Sample> {
     let current = job.request(Method::HEAD, key);
     let mut samples = vec![Sample { subject: key.to_owned(), source: current.clone(), here: current }];
@@ -58,7 +59,7 @@ impl<'a> Access<'a> {
         Ok(Self { job, was_open, withdrawn: OnceCell::new(), veto: Cell::new(None) })
     }
 
-    /// Compares a setting with the source's. One that cannot be imported counts as granting nothing.
+    /// Compares a setting with the source's. A setting that cannot be imported counts as granting nothing.
     async fn status(&self, setting: Setting) -> Result<(Status, Option<String>)> {
         let wanted = match self.job.setting(Side::Source, setting).await {
             Err(error @ Error::Unavailable(..)) => return Err(error),
@@ -68,7 +69,7 @@ impl<'a> Access<'a> {
         Ok((self.job.status(setting, wanted.as_deref(), here.as_deref()), here))
     }
 
-    /// Refuses a policy or ACL that was set here and admits others.
+    /// Refuses a policy or ACL that was set at the destination and grants access to others.
     pub(crate) async fn check_local_grants(&self, setting: Setting) -> Result<()> {
         if self.job.keeps(setting.name) || (setting == POLICY && !self.was_open) {
             return Ok(());
@@ -86,7 +87,7 @@ impl<'a> Access<'a> {
             match self.status(setting).await? {
                 (Status::Outdated, _) if setting == POLICY => self.withdraw().await?,
                 (Status::Outdated, _) => job.apply(ACL, None).await?,
-                // This records an equal value that was set here, so that it can be withdrawn.
+                // Record an equal policy that was set at the destination, so that it can be withdrawn.
                 (Status::Equal, here) if setting == POLICY => job.apply(POLICY, here.as_deref()).await?,
                 _ => {}
             }
@@ -117,14 +118,14 @@ impl<'a> Access<'a> {
         self.withdraw().await
     }
 
-    /// Prevents a first grant, and leaves an earlier one in place.
+    /// Withholds the `Allow` statements, unless the policy already allowed access before this run.
     pub(crate) fn postpone(&self, reason: &'static str) {
         if !self.was_open {
             self.veto.update(|veto| veto.or(Some(reason)));
         }
     }
 
-    /// Reports what an import that ends early has withdrawn.
+    /// Reports the withdrawn `Allow` statements if the import ends early.
     pub(crate) fn report_withdrawal(&self) {
         if self.withdrawn.initialized() {
             let reason = "its Allow statements are withdrawn until an import completes";

@@ -25,7 +25,8 @@ const MAX_FAILURES_IN_A_ROW: usize = 64;
 /// Objects that are requested anonymously from both sides when a policy is set.
 const SAMPLES: usize = 32;
 
-/// Imports one bucket, and reports each key and setting that it leaves. Also returns the error that stopped it, if any.
+/// Imports one bucket, and reports each key and setting that it cannot import. Also returns the error that stopped it,
+/// if any.
 pub async fn import_bucket(
     (source, destination): (&Endpoint, &Endpoint),
     target: &Target,
@@ -91,9 +92,9 @@ async fn run(job: &mut Job<'_>, target: &Target) -> Result<()> {
 struct Import<'a> {
     job: &'a Job<'a>,
     access: Access<'a>,
-    /// The keys that have been reported.
+    /// The keys that have been reported as not imported.
     left: RefCell<BTreeSet<String>>,
-    /// Whether a key has failed that a repeat is expected to copy.
+    /// Whether a key has failed that another run is expected to copy.
     has_backlog: Cell<bool>,
     /// The error after which no further key is begun.
     failure: RefCell<Option<Error>>,
@@ -132,7 +133,8 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// A store silently omits the lock headers for a key that may not read them.
+    /// Checks that locks can be read, because a store silently omits the lock headers if the access key lacks that
+    /// permission.
     async fn check_locks_are_readable(&self, source: &Listing) -> Result<()> {
         let job = self.job;
         let mut storable = source.iter().filter(|(key, _)| keys::check(job.bucket, key, source).is_ok());
@@ -210,7 +212,7 @@ impl Import<'_> {
             && job.source.call(&job.request(Method::HEAD, key)).await.is_err_and(|error| error.status() == 404)
     }
 
-    /// Returns reads of some current objects that are equal on both sides.
+    /// Compares both sides. Returns sample reads of current objects that are equal.
     async fn compare(&self) -> Result<Vec<Sample>> {
         let job = self.job;
         let (source, here) = &job.list_both().await?;

@@ -21,11 +21,11 @@ pub enum Error {
     },
     /// No complete response, a server error or throttling. A write may have taken effect.
     Unavailable(Side, String),
-    /// It cannot be stored here, or the source's response is not understood.
+    /// The destination cannot store the item, or the source's response is not understood.
     Unsupported(String),
-    /// It needs the option that the text names.
+    /// The item needs confirmation with the option that the message names.
     Unconfirmed(String),
-    /// It was changed here.
+    /// The item was changed at the destination.
     Conflict(String),
     /// The two sides are not equal.
     Differs(String),

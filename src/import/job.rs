@@ -13,7 +13,7 @@ use crate::error::{Error, Result, Side};
 use crate::journal::Journal;
 use crate::listing::{Lister, Listing, Version};
 
-/// The values of [`Options::keep`].
+/// The values of [`ImportOptions::keep`].
 pub const KEEPABLE: [&str; 16] = [
     "acl",
     "cors",
@@ -52,10 +52,10 @@ pub struct Options {
 /// A bucket, with the facts about it that S3 does not show.
 pub struct Target {
     pub bucket: String,
-    /// The name of the account that imports it.
+    /// The name of the importing account.
     pub owner: String,
     pub journal: PathBuf,
-    /// Whether a share or a public link reaches into it.
+    /// Whether a share or a public link gives access to anything in the bucket.
     pub is_shared: bool,
 }
 
@@ -69,7 +69,7 @@ pub enum FindingKind {
     Failed,
 }
 
-/// A key, a setting or a whole bucket that was left.
+/// A key, a setting or a whole bucket that was not imported, and the reason.
 #[derive(Debug, Serialize)]
 pub struct Finding<'a> {
     pub kind: FindingKind,
@@ -79,7 +79,7 @@ pub struct Finding<'a> {
     pub reason: String,
 }
 
-/// The counts of one bucket. With [`Options::check`] they say what an import would do.
+/// The counts of one bucket. With [`ImportOptions::check`] they say what an import would do.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Summary {
     pub bucket: String,
@@ -89,7 +89,7 @@ pub struct Summary {
     pub bytes: u64,
     pub updated: u64,
     pub deleted: u64,
-    /// Keys that were created here and that the source lacks.
+    /// Keys that were created at the destination and that the source lacks.
     pub only_here: u64,
     /// The number of findings.
     pub left: u64,
@@ -138,7 +138,7 @@ pub(crate) struct Job<'a> {
     pub(crate) progress: &'a Progress,
     pub(crate) on_finding: &'a dyn Fn(&Finding<'_>),
     pub(crate) traits: SourceTraits,
-    /// Whether the bucket exists here.
+    /// Whether the bucket exists at the destination.
     pub(crate) exists: Cell<bool>,
     pub(crate) journal: RefCell<Journal>,
     pub(crate) summary: RefCell<Summary>,

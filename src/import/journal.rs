@@ -20,7 +20,7 @@ fn wide_fingerprint(text: &str) -> u128 {
     sha256(text).0[..16].iter().fold(0, |sum, byte| (sum << 8) | u128::from(*byte))
 }
 
-/// Tells apart the states of one key or setting. The texts that callers pass are part of the journal's format.
+/// Distinguishes the states of one key or setting. The texts that callers pass are part of the journal's format.
 pub(crate) fn fingerprint(text: &str) -> u64 {
     wide_fingerprint(text) as u64
 }
@@ -43,11 +43,11 @@ pub(crate) struct Baseline {
 /// One version or delete marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// Its identity at the source.
+    /// The version's identity at the source.
     pub(crate) source: u64,
-    /// Its identity here. `None` while it is not known to be stored.
+    /// The version's identity at the destination. `None` until it is known to be stored.
     pub(crate) here: Option<u64>,
-    /// The destination accepts one write with this number.
+    /// An idempotency token: the destination accepts only one write with this number.
     pub(crate) receipt: u64,
     pub(crate) content: u64,
     pub(crate) is_null: bool,
@@ -60,7 +60,7 @@ pub(crate) struct Record {
 /// One bucket setting. `None` stands for a setting that is not set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SettingRecord {
-    /// The value that was last sent, and how the destination then showed it.
+    /// Fingerprints of the value that was last sent, and of the value that the destination then returned.
     pub(crate) sent: Option<u64>,
     pub(crate) shown: Option<u64>,
     /// The value that is being sent, or else `shown`.
@@ -138,7 +138,7 @@ impl Journal {
         Error::Journal(format!("cannot use the journal {}: {error}", self.path.display()))
     }
 
-    /// Nothing follows a failed write, so that only the last line can be incomplete.
+    /// Appends a line. Nothing is written after a failed write, so that only the last line can be incomplete.
     fn append(&mut self, line: Line) -> Result<()> {
         if let Some(mut file) = self.file.as_ref().filter(|_| self.failure.is_none()) {
             let text = serde_json::to_string(&line).expect("a line has no maps") + "\n";
@@ -175,7 +175,7 @@ impl Journal {
         }
     }
 
-    /// Oldest first.
+    /// Returns the key's records, oldest first.
     pub(crate) fn records(&self, key: &str) -> &[Record] {
         self.versions.get(&wide_fingerprint(key)).map_or(&[], Vec::as_slice)
     }

@@ -1,4 +1,4 @@
-//! Which keys a tree can hold, and in which order their histories fit into it.
+//! Checks which S3 keys a directory tree can store, and orders them so that their histories do not collide.
 
 use std::ops::Bound;
 

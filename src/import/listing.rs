@@ -24,21 +24,22 @@ pub(crate) struct Version {
     pub(crate) size: u64,
     pub(crate) is_marker: bool,
     pub(crate) is_latest: bool,
-    /// Whether it is the null version here, as every folder object is.
+    /// Whether this is the null version at the destination, as every folder object is.
     pub(crate) is_null: bool,
     /// The fingerprint of its metadata, tags and lock, which only MinIO lists.
     pub(crate) listed: Option<u64>,
 }
 
 impl Version {
-    /// The fingerprint of what is equal on both sides. An ETag that is no MD5 gains `-1` here.
+    /// A fingerprint of the fields that are equal on both sides. It ignores the `-1` that the destination appends to an
+    /// ETag that is not an MD5.
     pub(crate) fn content(&self) -> u64 {
         let Self { date_ms, size, is_marker, is_null, .. } = self;
         let etag = if *size == 0 { "" } else { self.etag.trim_end_matches("-1") };
         fingerprint(&format!("{date_ms} {size} {is_marker} {is_null} {etag}"))
     }
 
-    /// Tells it apart from every other version that the key has had on its side.
+    /// A fingerprint that distinguishes this version from every other version of the key on the same side.
     pub(crate) fn identity(&self) -> u64 {
         fingerprint(&format!("{} {}", self.id, self.content()))
     }
@@ -117,7 +118,7 @@ impl Lister<'_> {
             request = request.query(name, value);
         }
         if self.with_metadata {
-            // MinIO uses the names of metadata as those of elements, even if XML does not allow them.
+            // MinIO uses metadata names as element names even if XML does not allow them, so parsing may fail.
             let (_, text) = self.endpoint.call(&request.clone().query("metadata", "true")).await?;
             if let Ok(page) = parse_page(&text, self.with_versions) {
                 return Ok(page);
@@ -182,7 +183,7 @@ fn put_in_order(key: &str, versions: &mut Vec<Version>) {
         }
         versions.sort_by_key(|version| !version.is_latest);
     }
-    // An empty folder object has no history here.
+    // The destination keeps no history for an empty folder object.
     if key.ends_with('/') && versions.iter().all(|version| version.size == 0) {
         versions.truncate(1);
         versions.retain(|version| !version.is_marker);

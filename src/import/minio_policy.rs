@@ -1,4 +1,4 @@
-//! Rewrites a MinIO policy so that it keeps its meaning under Amazon's rules, which apply here.
+//! Rewrites a MinIO policy so that it keeps its meaning under Amazon's rules, which the destination follows.
 
 use std::collections::BTreeSet;
 

@@ -35,7 +35,7 @@ const MAX_CONTENT_TYPE_BYTES: usize = 255;
 pub(crate) struct Properties {
     pub(crate) metadata: Headers,
     pub(crate) tags: Headers,
-    /// `None` once it has ended.
+    /// `None` if there is no retention, or it has expired.
     pub(crate) retention: Option<Retention>,
     pub(crate) legal_hold: bool,
     /// The ETag of an encrypted object need not be an MD5.
@@ -145,7 +145,7 @@ impl Job<'_> {
     /// The properties of the source's version, from the response to reading it.
     pub(crate) async fn properties(&self, key: &str, version: &Version, response: &Response) -> Result<Properties> {
         check_unchanged(version, response)?;
-        // Amazon omits the count if the key may not read tags, and a policy may depend on them.
+        // Amazon omits the count if the access key may not read tags, and a policy may depend on them.
         let is_untagged = self.traits.is_minio && matches!(header(response, "x-amz-tagging-count"), "" | "0");
         Ok(Properties {
             metadata: metadata_of(response)?,
@@ -165,7 +165,8 @@ impl Job<'_> {
         self.properties(key, version, &self.source.call(&request).await.map_err(unreadable)?.0).await
     }
 
-    /// The tags and the lock of a version here. It avoids `HEAD`, which an imported policy may deny.
+    /// Reads the tags and the lock of a version at the destination. It avoids `HEAD`, which an imported policy may
+    /// deny.
     pub(crate) async fn protection_here(&self, key: &str, version: &Version) -> Result<Properties> {
         let mut found = Properties { tags: self.tags(Side::Destination, key, version).await?, ..Properties::default() };
         if self.traits.has_object_lock {
@@ -207,8 +208,8 @@ impl Job<'_> {
         }
     }
 
-    /// Applies the source's changes of tags and lock since `base`. A property that was also changed here is a conflict, and
-    /// does not hold up the others.
+    /// Applies the source's changes of tags and lock since `base`. A property that was also changed at the destination
+    /// is a conflict, but does not block the others.
     pub(crate) async fn update(
         &self,
         key: &str,

@@ -1,4 +1,4 @@
-//! Decides what one key needs, from its versions at the source, its versions here and the journal. It does no I/O.
+//! Plans the import of one key from its versions on both sides and the journal. It does no I/O.
 
 use std::collections::{HashMap, HashSet};
 
@@ -6,7 +6,7 @@ use crate::error::{Error, Result};
 use crate::journal::Record;
 use crate::listing::Version;
 
-/// A version that an import has stored here.
+/// A version that an import has stored at the destination.
 pub(crate) struct Imported<'a> {
     pub(crate) here: &'a Version,
     /// `None` if the source no longer has it.
@@ -14,7 +14,7 @@ pub(crate) struct Imported<'a> {
     pub(crate) record: Record,
 }
 
-/// Both lists are oldest first.
+/// The imported and the pending versions of one key, both oldest first.
 pub(crate) struct Plan<'a> {
     pub(crate) imported: Vec<Imported<'a>>,
     pub(crate) pending: Vec<&'a Version>,
@@ -46,7 +46,7 @@ pub(crate) fn recognise(source: &[Version], here: &[Version], records: &[Record]
     unknown.into_iter().filter_map(recognised).collect()
 }
 
-/// Fails with a conflict if the key's current state was changed here. Such a key is left alone.
+/// Fails with a conflict if the key's current state was changed at the destination. Such a key is not modified.
 pub(crate) fn plan<'a>(source: &'a [Version], here: &'a [Version], records: &[Record]) -> Result<Plan<'a>> {
     let conflict = |text: &str| Error::Conflict(text.to_owned());
     let positions: HashMap<u64, usize> = source.iter().map(Version::identity).zip(0..).collect();
@@ -60,7 +60,7 @@ pub(crate) fn plan<'a>(source: &'a [Version], here: &'a [Version], records: &[Re
         };
         imported.push(Imported { here: version, source: positions.get(&record.source).map(|at| &source[*at]), record });
     }
-    // The records that remain in `stored` are of versions that were deleted here.
+    // The records that remain in `stored` are of versions that were deleted at the destination.
     let latest = records.iter().rev().find_map(|record| record.here).and_then(|identity| stored.get(&identity));
     if latest.is_some_and(|latest| next < source.len() || positions.contains_key(&latest.source)) {
         return Err(conflict(if here.is_empty() {

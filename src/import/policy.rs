@@ -1,4 +1,5 @@
-//! Translates the principals of policies and ACLs. A name at the source never becomes the account of that name by itself.
+//! Translates the principals of policies and ACLs. A source principal is never mapped implicitly to the account of the
+//! same name.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use ringmaster_domain::iam::{self, Action};
 
 const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 
-/// The actions that a repeat needs here to read the settings and to bring the objects up to date.
+/// The actions that a later run needs at the destination to read the settings and update the objects.
 const CATCH_UP_ACTIONS: &[Action] = &[
     Action::ListBucket,
     Action::ListBucketVersions,
@@ -102,7 +103,8 @@ impl Policy {
         self
     }
 
-    /// The actions of a repeat by `account` that a `Deny` can refuse. Conditions that depend on the request count as met.
+    /// Returns the actions of a later run by `account` that a `Deny` can refuse. Conditions that depend on the request
+    /// count as met.
     pub(crate) fn blocked_actions(&self, account: &str, uses_tls: bool) -> Vec<&'static str> {
         let binds = |statement: &Value| {
             let is_negated = !statement["NotPrincipal"].is_null();

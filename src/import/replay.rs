@@ -13,7 +13,7 @@ use crate::transfer::{Transfer, abort_upload};
 
 pub(crate) const OUTDATED: &str = "a key that was left still shows what the source has replaced, retagged or deleted";
 
-/// Returns `None` for a key that was created here and that the source lacks.
+/// Returns `None` for a key that was created at the destination and that the source lacks.
 pub(crate) fn plan_key<'a>(
     job: &Job<'_>,
     key: &str,
@@ -54,7 +54,7 @@ impl Replay<'_> {
             job.summary.borrow_mut().only_here += 1;
             return Ok(());
         };
-        // Whether the current version here is one that the source does not show in this state.
+        // Whether the destination's current version has been replaced, changed or deleted at the source.
         let mut is_outdated = is_live(self.here)
             && (!plan.pending.is_empty() || plan.imported.last().is_some_and(|latest| latest.source.is_none()));
         let result = self.apply(&plan, &mut is_outdated).await;
@@ -193,7 +193,7 @@ impl Replay<'_> {
             let what = if self.source.is_empty() { "it" } else { "one of its versions" };
             return Err(Error::Unconfirmed(format!("{what} was deleted at the source: confirm with --delete")));
         }
-        // A listing can skip what moves between its pages.
+        // List the key again, because a paged listing can miss entries that change between pages.
         let again = job.lister(Side::Source).list(key, |found| found == key).await?;
         if again.values().flatten().any(|found| found.identity() == version.record.source) {
             return Err(Error::source_changed());

@@ -1,4 +1,4 @@
-//! Bucket settings. One is written only if it has not been changed here since the last import.
+//! Bucket settings. A setting is written only if it has not been changed at the destination since the last import.
 
 use reqwest::Method;
 
@@ -11,7 +11,7 @@ use crate::xml;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Setting {
-    /// Its name in `--keep`, in findings and in the journal.
+    /// The name in `--keep`, in findings and in the journal.
     pub(crate) name: &'static str,
     resource: &'static str,
 }
@@ -44,7 +44,7 @@ const LOCK_WITHOUT_DEFAULT: &str =
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Status {
     Equal,
-    /// It is as the last import left it, and the source has another value.
+    /// The destination is unchanged since the last import, and the source has another value.
     Outdated,
     ChangedHere,
 }
@@ -110,7 +110,7 @@ impl Job<'_> {
         let mut here = self.setting(Side::Destination, setting).await?;
         let (record, sent) = (self.journal.borrow().setting(setting.name), digest(wanted));
         match self.status(setting, wanted, here.as_deref()) {
-            // The source has never had this setting, so nothing was left.
+            // The source has never had this setting, so there is nothing to report.
             Status::ChangedHere if wanted.is_none() && record.sent.is_none() => return Ok(()),
             Status::ChangedHere => return Err(changed_here(setting)),
             Status::Outdated if self.options.check => return Ok(()),
@@ -139,7 +139,7 @@ impl Job<'_> {
         self.destination.call(&request.query(setting.resource, "")).await.map(drop)
     }
 
-    /// Copies a setting or reports why not. Returns whether it is now as the user wants it.
+    /// Copies a setting, or reports why it cannot. Returns whether the setting was copied or is excluded by `--keep`.
     pub(crate) async fn copy_setting(&self, setting: Setting) -> Result<bool> {
         let copy = async { self.apply(setting, self.setting(Side::Source, setting).await?.as_deref()).await };
         Ok(self.keeps(setting.name) || self.tolerate(setting.name, copy.await)?.is_some())
@@ -163,7 +163,8 @@ impl Job<'_> {
         Ok(SourceTraits { is_minio, is_versioned, has_object_lock, acl_owner })
     }
 
-    /// Enables versioning and object lock. The default retention follows the objects, which would otherwise all acquire it.
+    /// Enables versioning and object lock. The default retention is set after the objects are copied, because they
+    /// would otherwise all inherit it.
     pub(crate) async fn enable_history(&self) -> Result<()> {
         if self.traits.is_versioned && !self.keeps(VERSIONING.name) {
             let text = self.setting(Side::Source, VERSIONING).await?.unwrap_or_default();
@@ -181,7 +182,8 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// A first default waits for the backlog, whose unlocked versions would acquire it.
+    /// Copies the default retention. A new default is postponed while keys remain to be copied, because their unlocked
+    /// versions would inherit it.
     pub(crate) async fn copy_default_lock(&self, has_backlog: bool) -> Result<()> {
         if self.keeps(OBJECT_LOCK.name) {
             return Ok(());
@@ -212,7 +214,7 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// Imported objects keep their age, so rules that were set here could expire them at once.
+    /// Imported objects keep their age, so rules that were set at the destination could expire them at once.
     pub(crate) async fn confirm_local_lifecycle(&self) -> Result<()> {
         let here = self.setting(Side::Destination, LIFECYCLE).await?;
         if self.keeps(LIFECYCLE.name) || self.status(LIFECYCLE, None, here.as_deref()) != Status::ChangedHere {

@@ -37,7 +37,7 @@ pub(crate) struct Transfer<'a> {
     pub(crate) job: &'a Job<'a>,
     pub(crate) key: &'a str,
     pub(crate) version: &'a Version,
-    /// The key's latest version here.
+    /// The key's latest version at the destination.
     pub(crate) follows: Option<&'a Version>,
     pub(crate) receipt: u64,
 }
@@ -59,7 +59,7 @@ fn damaged() -> Error {
 }
 
 impl Transfer<'_> {
-    /// Returns the version as it is here.
+    /// Returns the version as the destination has stored it.
     pub(crate) async fn run(&self) -> Result<Version> {
         let Self { job, key, version, .. } = *self;
         let mut record = Record { listed: version.listed, receipt: self.receipt, ..new_record(version) };

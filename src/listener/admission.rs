@@ -1,8 +1,8 @@
-//! Who has a place at a listener, and who loses it.
+//! Admission and eviction of a listener's connections.
 //!
-//! Each connection stands in line with others of its kind: strangers among strangers, and among those of its address; a
-//! user's among that user's. A line is ordered by who keeps us waiting longest, those who are worked for behind all who are
-//! waited for. Whoever is to go is the first of a line.
+//! An unauthenticated connection is in two eviction queues: that of all unauthenticated connections, and that of its
+//! address. A user's connection is in the queue of all users and in that of its user. Each queue starts with the
+//! connection that has kept the server waiting longest, and ends with the busy ones. The first in a queue is evicted.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -19,16 +19,15 @@ use super::metrics::{At, Counts, Of};
 use super::origin::Proxies;
 use ringmaster_types::UserId;
 
-/// How many strangers are cut where the process has no descriptor left for the next connection.
+/// How many unauthenticated connections are evicted when the process runs out of file descriptors.
 const ROOM: usize = 16;
 
-/// Whose a connection is.
+/// The kind of client that a connection belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
-    /// Nobody's that we know of.
     Stranger,
     User(UserId),
-    /// A directory node's or a file server's.
+    /// A directory node or a file server.
     Member,
 }
 
@@ -42,16 +41,16 @@ impl Who {
     }
 }
 
-/// Why a caller who has authenticated gets no place.
+/// The reason why an authenticated client gets no connection slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crowded {
-    /// This user has all that one user may have.
+    /// The limit per user is reached.
     User,
-    /// All users together have.
+    /// The limit for all users together is reached.
     Users,
 }
 
-/// Where strangers are counted together.
+/// The addresses that share one limit on unauthenticated connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Block {
     V4(u32),
@@ -68,13 +67,14 @@ impl Block {
     }
 }
 
-/// A place in a line: whether it is worked for, since when, and whose it is.
+/// The sort key in an eviction queue: whether the connection is busy, the sequence number of its last change, and its
+/// id.
 type Place = (bool, u64, u64);
 type Line = BTreeSet<Place>;
 
 struct Open {
     who: Who,
-    /// Nothing while a proxy has it that has not told yet for whom.
+    /// `None` for a proxy's connection until a request names the client's address.
     block: Option<Block>,
     working: bool,
     turn: u64,
@@ -103,7 +103,7 @@ impl Book {
         self.next
     }
 
-    /// Into its lines, or out of them.
+    /// Inserts the connection into its eviction queues, or removes it from them.
     fn line_up(&mut self, id: u64, enters: bool) {
         fn change<K: Copy + Eq + Hash>(lines: &mut HashMap<K, Line>, key: K, place: Place, enters: bool) {
             let line = lines.entry(key).or_default();
@@ -112,7 +112,7 @@ impl Book {
                 return;
             }
             line.remove(&place);
-            // A map of all addresses that ever called would only grow.
+            // Otherwise the map would grow with every address that ever connected.
             if line.is_empty() {
                 lines.remove(&key);
             }
@@ -153,7 +153,7 @@ impl Book {
     }
 }
 
-/// The connections of one listener. A clone is the same gate.
+/// Tracks and limits the connections of one listener. Clones share their state.
 #[derive(Clone)]
 pub struct Gate(Arc<Inner>);
 
@@ -172,12 +172,12 @@ impl fmt::Debug for Gate {
 }
 
 impl Gate {
-    /// `name` is what metrics and log lines call it.
+    /// `name` identifies the listener in metrics and logs.
     pub fn new(name: &'static str, limits: Limits, counts: Counts) -> Self {
         Self::behind(Proxies::default(), name, limits, counts)
     }
 
-    /// The same where these proxies tell for whom their connections are.
+    /// Like `new`, but trusts `proxies` to report the addresses of their clients.
     #[doc(hidden)]
     pub fn behind(proxies: Proxies, name: &'static str, limits: Limits, counts: Counts) -> Self {
         let gate = Self(Arc::new(Inner { name, limits, counts, proxies, book: Mutex::default() }));
@@ -208,8 +208,8 @@ impl Gate {
         self.0.counts.open.get_or_create(&Of { listener: self.0.name, what: who.name() }).inc_by(by);
     }
 
-    /// Gives a new connection its place, which may be the one of a stranger who keeps us waiting. Nothing where all places
-    /// are those of users and members.
+    /// Gives a new connection a slot, evicting unauthenticated connections if necessary. Returns `None` if users and
+    /// members hold all slots.
     pub(super) fn admit(&self, from: SocketAddr) -> Option<Held> {
         let (block, limits) = (Some(Block::of(from.ip())), self.limits());
         let block = block.filter(|_| !self.0.proxies.trusts(from.ip()));
@@ -236,14 +236,14 @@ impl Gate {
         Some(Held(Lease(Arc::new(Leased { gate: self.clone(), id, from, cut, phase }))))
     }
 
-    /// Leaves so many strangers of an address.
+    /// Evicts unauthenticated connections from `block` until at most `max` remain.
     fn thin_out(&self, book: &mut Book, block: Block, most: usize) {
         while book.blocks.get(&block).is_some_and(|line| line.len() > most)
             && self.cut_first(book, |book| book.blocks.get(&block), "address")
         {}
     }
 
-    /// Cuts strangers, because the process has no descriptor left.
+    /// Evicts unauthenticated connections because the process has run out of file descriptors.
     pub(super) fn make_room(&self) {
         let mut book = self.book();
         for _ in 0..ROOM {
@@ -262,7 +262,7 @@ impl Gate {
         true
     }
 
-    /// Counts a connection that is cut.
+    /// Counts a connection that the server closes.
     fn tell(&self, why: &'static str) {
         self.0.counts.cut.get_or_create(&Of { listener: self.0.name, what: why }).inc();
     }
@@ -274,8 +274,8 @@ impl Gate {
         }
     }
 
-    /// A proxy's connection is for a caller of this address now. Where there is no other request on it, nothing is known of
-    /// him yet.
+    /// Attributes a proxy's connection to a client in `block`. If no other request is in flight, the connection becomes
+    /// unauthenticated again.
     fn carries(&self, id: u64, block: Block, alone: bool) {
         let mut book = self.book();
         let Some(before) = book.open.get(&id).map(|open| open.who) else { return };
@@ -294,7 +294,7 @@ impl Gate {
         book.change(id, |open| (open.working, open.turn) = (working, turn));
     }
 
-    /// A user who pauses keeps his place, so that only strangers change theirs.
+    /// Affects only unauthenticated connections: a user who pauses does not move up in the eviction queue.
     fn waits(&self, id: u64, waits: bool) {
         if self.who(id) == Who::Stranger {
             self.is_working(id, !waits);
@@ -306,7 +306,7 @@ impl Gate {
     }
 
     /// # Errors
-    /// When users have all the places that they may have. Nothing changes then.
+    /// Fails, and leaves the connection's kind unchanged, if a limit on users' connections is reached.
     fn become_known(&self, id: u64, who: Who) -> Result<(), Crowded> {
         let limits = self.limits();
         let mut book = self.book();
@@ -315,7 +315,7 @@ impl Gate {
             return Ok(());
         }
         if let Who::User(user) = who {
-            // One that waits for its next request costs its owner nothing but a new connection.
+            // Evicting an idle connection costs its user only a reconnect.
             let idle = |line: Option<&Line>| line.and_then(|line| line.first()).is_some_and(|place| !place.0);
             if book.each.get(&user).is_some_and(|line| line.len() >= limits.per_user) {
                 let is_idle = idle(book.each.get(&user));
@@ -330,7 +330,7 @@ impl Gate {
                 }
             }
         }
-        // Whoever says so is at work on a request.
+        // A connection authenticates during a request, so it is busy.
         book.change(id, |open| (open.who, open.working) = (who, true));
         drop(book);
         self.count(before, -1);
@@ -339,18 +339,18 @@ impl Gate {
     }
 }
 
-/// What a connection is at.
 #[derive(Clone, Copy, Debug)]
 enum Phase {
-    /// No byte of the next request has come.
+    /// No byte of the next request has arrived.
     Idle { since: Instant, first: bool },
-    /// A part of its head has.
+    /// A part of the request headers has arrived.
     Head { since: Instant },
-    /// Requests are in hand: so many bodies, theirs and ours, are not at their end.
+    /// Requests are in flight. `bodies` counts the unfinished request and response bodies.
     Busy { bodies: u32 },
 }
 
-/// A connection's place. It travels with each request, in its extensions, so that who finds out whose it is can say so.
+/// A handle to a connection's slot. It is in the extensions of each request, so that the router can report who has
+/// authenticated.
 #[derive(Clone)]
 pub struct Lease(Arc<Leased>);
 
@@ -369,10 +369,10 @@ impl fmt::Debug for Lease {
 }
 
 impl Lease {
-    /// Says whose the connection is, from now on and until somebody says otherwise.
+    /// Records the kind of client that the connection belongs to, until the next call.
     ///
     /// # Errors
-    /// When users have all the places that they may have.
+    /// When a limit on users' connections is reached.
     pub fn is_of(&self, who: Who) -> Result<(), Crowded> {
         self.0.gate.become_known(self.0.id, who)
     }
@@ -410,7 +410,7 @@ impl Lease {
         self.0.gate.who(self.0.id) == Who::Stranger
     }
 
-    /// Ends when the connection is to end.
+    /// Returns a token that is cancelled when the connection is evicted.
     pub(super) fn cut(&self) -> CancellationToken {
         self.0.cut.clone()
     }
@@ -419,16 +419,16 @@ impl Lease {
         self.0.phase.lock()
     }
 
-    /// Bytes have come.
+    /// Records that bytes have arrived.
     pub(super) fn heard(&self) {
         let mut phase = self.phase();
         if let Phase::Idle { since, first } = *phase {
-            // A connection that is new has one time for its whole first head.
+            // The header timeout of the first request starts when the connection is accepted.
             *phase = Phase::Head { since: if first { since } else { Instant::now() } };
         }
     }
 
-    /// Until when the next bytes must have come; nothing while a request is in hand.
+    /// Returns the deadline of the idle or header timeout, or `None` while a request is in flight.
     pub(super) fn awaited(&self) -> Option<Instant> {
         let limits = self.limits();
         match *self.phase() {
@@ -438,7 +438,8 @@ impl Lease {
         }
     }
 
-    /// A head was read: two bodies begin, the request's and the answer's. Whether there was none before.
+    /// Records that request headers were read. Returns guards for the request and response bodies, and whether no other
+    /// request was in flight.
     pub(super) fn begin(&self) -> (InFlightRequest, InFlightRequest, bool) {
         let bodies = {
             let mut phase = self.phase();
@@ -452,18 +453,18 @@ impl Lease {
         (InFlightRequest(self.clone()), InFlightRequest(self.clone()), bodies == 0)
     }
 
-    /// This side waits for the other in the middle of a request, or does no longer.
+    /// Records whether the server is waiting for the client in the middle of a request.
     pub(super) fn waits(&self, waits: bool) {
         self.0.gate.waits(self.0.id, waits);
     }
 
-    /// Counts that the connection ends because the other side kept us waiting.
+    /// Counts a connection that is closed because of the client, for example after a timeout.
     pub(super) fn gives_up(&self, why: &'static str) {
         self.0.gate.tell(why);
     }
 }
 
-/// A body that is not at its end.
+/// Marks the connection as busy until a request or response body has ended.
 pub(super) struct InFlightRequest(Lease);
 
 impl Drop for InFlightRequest {
@@ -482,7 +483,7 @@ impl Drop for InFlightRequest {
     }
 }
 
-/// The place itself, which is free again when this is dropped.
+/// Owns a connection slot, and frees it when dropped.
 pub(super) struct Held(Lease);
 
 impl Held {

@@ -1,4 +1,4 @@
-//! The bodies of requests and answers, as this side gets and gives them.
+//! Wrappers for request and response bodies that enforce timeouts and track requests in flight.
 
 use std::error::Error;
 use std::io;
@@ -18,15 +18,15 @@ use ringmaster_trust::simulated::Received;
 
 type BoxError = Box<dyn Error + Send + Sync>;
 
-/// The body of a request. Where it is waited for longer than its sender may take, it ends with an error: a stranger must
-/// keep up a rate, who has authenticated may pause. Time counts only while somebody here asks for the next piece.
+/// A request body that fails if it arrives too slowly. An unauthenticated client must keep up a minimum rate; an
+/// authenticated one may pause. Time counts only while the handler waits for the next frame.
 pub struct Arriving {
     body: Source,
     lease: Lease,
     in_hand: Option<InFlightRequest>,
-    /// Says to the answer's side that no more of it comes, or is wanted.
+    /// Notifies the response body when this body ends or is dropped.
     ends: Option<DropGuard>,
-    /// What the other side has made us wait in all, before this time.
+    /// Total time spent waiting for the client, excluding the current wait.
     waited: Duration,
     bytes: u64,
     waits: Option<(Instant, Pin<Box<Sleep>>)>,
@@ -74,13 +74,13 @@ impl Arriving {
         Self { body, lease, in_hand, ends: None, waited: Duration::ZERO, bytes: 0, waits: None }
     }
 
-    /// Cancels `ends` once no more of it comes, or is wanted.
+    /// Cancels `finished` when the body ends or is dropped.
     pub(super) fn telling(mut self, ends: CancellationToken) -> Self {
         self.ends = Some(ends.drop_guard()).filter(|_| !self.body.is_end_stream());
         self
     }
 
-    /// How much longer the next piece may take.
+    /// How long to wait for the next frame.
     fn patience(&self) -> Duration {
         let limits = self.lease.limits();
         if !self.lease.is_strange() {
@@ -156,7 +156,7 @@ impl Drop for Arriving {
     }
 }
 
-/// The body of an answer. Its end, or the connection's, is the end of the request.
+/// A response body. The request counts as in flight until this body ends or is dropped.
 pub(super) struct Leaving<B> {
     body: B,
     in_hand: Option<InFlightRequest>,

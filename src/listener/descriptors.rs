@@ -1,4 +1,4 @@
-//! How many files and connections this process may have open.
+//! The limit on this process's open files and connections.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -7,8 +7,8 @@ use ringmaster_platform::host;
 /// A seed must behave the same on every machine.
 const SIMULATED_LIMIT: u64 = 65_536;
 
-/// Raises the limit as far as the machine allows, and says in the log what it is worth. To be called once, at the start,
-/// before anything is opened that goes by it.
+/// Raises the soft limit to the hard limit, and logs and returns it. Call this once at startup, before opening anything
+/// that is sized by the limit.
 pub fn raise() -> u64 {
     let before = getrlimit(Resource::Nofile);
     if before.current != before.maximum
@@ -21,7 +21,7 @@ pub fn raise() -> u64 {
     allowed
 }
 
-/// What the limit is now.
+/// Returns the current limit.
 pub fn allowed() -> u64 {
     if host::is_simulated() {
         return SIMULATED_LIMIT;

@@ -1,8 +1,7 @@
-//! Many requests on one connection, where a handshake has agreed on HTTP/2.
+//! Serves connections that have negotiated HTTP/2.
 //!
-//! What it adds to what a connection may cost: requests at once, requests that are begun and called off, and answers that
-//! are taken slowly while the connection itself goes on. `pace` sees only the connection, so each answer has its own clock
-//! here.
+//! HTTP/2 needs further limits: on concurrent requests, on cancelled requests, and on responses that stall while the
+//! connection makes progress. `timeouts` sees only the connection, so each response has its own timer here.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -29,25 +28,24 @@ use super::body::{Arriving, Leaving};
 use super::handler::RequestHandler;
 use super::pace::Paced;
 
-/// Requests in hand on one connection. A browser opens some tens.
+/// Concurrent requests per connection. A browser opens a few dozen.
 const MOST_STREAMS: u32 = 64;
-/// Requests that were called off before they were looked at, beyond which the connection ends.
+/// The connection is closed if more streams than this are reset before they are accepted.
 const MOST_RESET_UNSEEN: usize = 20;
-/// Requests called off while they were worked on, less those that came to an end. Somebody who scrolls through pictures
-/// calls off as many as a page has; who only calls off does nothing else.
+/// Limit on requests cancelled while being handled, minus those completed. A user who scrolls through pictures cancels
+/// about one page of them; an abusive client completes none.
 const MOST_CALLED_OFF: u32 = 128;
-/// What is kept of one answer until it is taken.
+/// Bytes buffered per response until the client reads them.
 const MOST_UNSENT: usize = 64 * 1024;
-/// What may come of one body, and of all on the connection, before it is asked for. As much as a line of 100 Mbit/s needs at
-/// 80 ms.
+/// Flow control window of each stream and of the connection, in bytes. Enough for 100 Mbit/s at 80 ms.
 const WINDOW: u32 = 1024 * 1024;
-/// The longest between two looks at answers that are not taken.
+/// Maximum interval between checks for stalled responses.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// What one connection has in hand.
+/// Tracks the stalled responses and cancelled requests of one connection.
 #[derive(Default)]
 struct Desk {
-    /// Answers that wait for the other side, each since when.
+    /// For each response that waits for the client, the time when the wait began.
     handed: Mutex<HashMap<u64, Instant>>,
     next: AtomicU64,
     called_off: AtomicU32,
@@ -58,7 +56,8 @@ impl Desk {
         self.handed.lock()
     }
 
-    /// Ends when the connection has to: an answer was not taken for too long, or too much is called off.
+    /// Completes with the reason when the connection must close: a response has stalled, or too many requests were
+    /// cancelled.
     async fn wears_out(&self, lease: &Lease) -> &'static str {
         loop {
             let limits = lease.limits();
@@ -74,7 +73,7 @@ impl Desk {
     }
 }
 
-/// One request that is worked on.
+/// Counts a request as completed or cancelled when dropped.
 struct Work {
     desk: Arc<Desk>,
     done: bool,
@@ -87,18 +86,16 @@ impl Drop for Work {
     }
 }
 
-/// An answer's body that tells the desk when it waits for the other side: from each piece that it gives to the next that is
-/// asked for.
+/// A response body that reports to the tracker while it waits for the client: from each frame that it yields until the
+/// next poll.
 ///
-/// It ends after the request's body. An answer that is whole while its request is not leaves clients (curl 7.88 is one) with
-/// a stream that has ended and nothing that wakes them; and where the rest of the request is called off by a reset, they take
-/// it for an error. So the last word of the answer comes when the rest of the request was read and thrown away, as over
-/// HTTP/1.1.
+/// It ends only after the request body has been read or discarded, as over HTTP/1.1. Some clients (such as curl 7.88)
+/// hang if the response ends first, and report an error if the rest of the request is reset.
 struct Taken<B> {
     body: B,
     desk: Arc<Desk>,
     id: u64,
-    /// When the request's body does.
+    /// Cancelled when the request body ends.
     ends: CancellationToken,
     waits: Pin<Box<WaitForCancellationFutureOwned>>,
 }
@@ -137,7 +134,7 @@ impl<B> Drop for Taken<B> {
     }
 }
 
-/// Serves the requests of one connection to its end.
+/// Serves an HTTP/2 connection until it ends.
 pub(super) async fn hold(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send,
     lease: &Lease,

@@ -1,13 +1,14 @@
 //! The HTTP listener behind every port, with its connection limits and timeouts. It knows no routes. Start with [`serve_on`].
 //!
-//! For each connection it asks the [`Gate`] for a slot, completes the TLS handshake, and passes each request to the router
-//! with the connection's `Lease` in its extensions. The router authenticates the caller and reports that to the lease.
+//! For each connection it asks the [`ConnectionLimiter`] for a slot, completes the TLS handshake, and passes each
+//! request to the router with the `ConnectionLease` in its extensions. The router authenticates the caller and reports
+//! that to the lease.
 //!
 //! When all slots are taken, a new connection evicts the unauthenticated one that has been silent longest. A real client
 //! authenticates within milliseconds, so silent connections cannot lock it out, as they could with a queue of permits.
 //!
-//! Timeouts count only the time spent waiting for the peer: for request headers (`pace`), for a body (`body`), or for a
-//! response to be read (`pace`).
+//! Timeouts count only the time spent waiting for the peer: for request headers or for a response to be read
+//! (`timeouts`), and for a request body (`body`).
 
 mod admission;
 mod body;
@@ -67,11 +68,11 @@ use ringmaster_platform::task;
 use ringmaster_trust::{Proven, ReadAhead};
 use ringmaster_types::simulation::IS_POSSIBLE;
 
-/// After a failed accept, most often for want of descriptors: those that were cut give theirs back meanwhile.
+/// Pause after a failed accept, usually for lack of file descriptors, so that evicted connections can release theirs.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
-/// For so long connections that were cut off are waited for.
+/// How long shutdown waits for aborted connections to end.
 const CUT_OFF: Duration = Duration::from_secs(2);
-/// The most bytes of a head. The longest path, percent-encoded, takes a fifth of it.
+/// Limit on the request line and headers. The longest path, percent-encoded, takes a fifth of it.
 const MOST_AT_ONCE: usize = 64 * 1024;
 /// The most bytes that hyper reads or queues for writing at once. A download that nobody reads holds this much.
 const MAX_BUFFER: usize = 128 * 1024;
@@ -133,7 +134,7 @@ fn serve_boxed(
         if tokio::time::timeout(grace, connections.wait()).await.is_err() {
             tracing::warn!(listener = gate.name(), "aborting requests that did not finish before the shutdown timeout");
             abort.cancel();
-            // One that waits for a disk in its own task does not hear of it.
+            // A task that is blocked on a disk does not notice the abort.
             _ = tokio::time::timeout(CUT_OFF, connections.wait()).await;
         }
     })
@@ -163,7 +164,7 @@ async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> O
             return None;
         }
     };
-    // Without it a small answer waits up to 40 ms for the acknowledgement of the one before.
+    // Otherwise a small response waits up to 40 ms for the acknowledgement of the previous one.
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(listener = gate.name(), %error, "a connection closed immediately");
         return None;
@@ -171,7 +172,7 @@ async fn let_in(gate: &Gate, accepted: io::Result<(TcpStream, SocketAddr)>) -> O
     Some((stream, gate.admit(from)?))
 }
 
-/// Serves one connection, from its handshake on.
+/// Completes the TLS handshake, if any, and serves the connection.
 async fn greet(stream: TcpStream, lease: &Lease, tls: Option<Tls>, service: RequestHandler, stop: CancellationToken) {
     match tls {
         None => hold(stream, None, lease, service, stop).await,
@@ -180,7 +181,7 @@ async fn greet(stream: TcpStream, lease: &Lease, tls: Option<Tls>, service: Requ
         Some(Tls(Kind::Real(handshake))) => {
             let Some(stream) = tls::unless_plain(stream, lease).await else { return };
             let Some((stream, proven)) = tls::accept(ReadAhead::new(stream), lease, &handshake).await else { return };
-            // Who has shown a certificate of this cluster is no stranger from here on.
+            // A certificate of this cluster authenticates the connection.
             if proven.is_some()
                 && let Err(crowded) = lease.is_of(Who::Member)
             {
@@ -194,7 +195,7 @@ async fn greet(stream: TcpStream, lease: &Lease, tls: Option<Tls>, service: Requ
     }
 }
 
-/// Serves the requests of one connection to its end. Each has what was [`Proven`] among its extensions.
+/// Serves an HTTP/1.1 connection until it ends. `peer` is added to the extensions of each request.
 async fn hold(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send,
     proven: Option<Proven>,
@@ -214,7 +215,8 @@ async fn hold(
         async move { answer.await.map(|response| response.map(|body| Leaving::new(body, leaving))) }
     });
     let mut builder = http1::Builder::new();
-    // Heads have their time from `Paced`, which tells waiting for one from waiting in the middle of one.
+    // `TimeoutStream` enforces the header timeout, because it can distinguish an idle connection from incomplete
+    // headers.
     builder.header_read_timeout(None).max_header_size(MOST_AT_ONCE).max_buf_size(MAX_BUFFER);
     let mut connection = pin!(builder.serve_connection(io, service));
     let ended = tokio::select! {

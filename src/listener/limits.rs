@@ -5,56 +5,58 @@ use std::time::Duration;
 use super::descriptors;
 use ringmaster_config::{Connections, FileServerConfig};
 
-/// A body may be that much behind its slowest rate: what a network takes to start, or to lose a few packets.
+/// How far a body may lag behind the minimum rate, to allow for a slow start or a few lost packets.
 const SLACK: Duration = Duration::from_secs(10);
 
-/// What a listener allows. The numbers are of connections.
+/// A listener's connection limits and timeouts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// In all.
+    /// Maximum number of connections.
     pub total: usize,
-    /// Of callers who have not authenticated.
+    /// Maximum number of unauthenticated connections.
     pub strangers: usize,
-    /// Of these, from one address; of IPv6, from one /64, which is what one line is given.
+    /// Maximum number of unauthenticated connections from one IPv4 address or one IPv6 /64, the usual allocation to a
+    /// subscriber.
     pub per_address: usize,
-    /// Of one user.
+    /// Maximum number of connections of one user.
     pub per_user: usize,
-    /// Places that users do not get, whatever their number: members of the cluster do.
+    /// Slots that users cannot take, so that cluster members can always connect.
     pub reserved: usize,
-    /// For the whole head of a request, from the connection's beginning or from the head's first byte.
+    /// Timeout for a request's headers, from their first byte or, for the first request, from the start of the
+    /// connection.
     pub head: Duration,
-    /// Between two requests.
+    /// Timeout between two requests.
     pub idle: Duration,
-    /// The slowest that the body of a stranger may come, in bytes per second, while it is waited for.
+    /// Minimum rate of an unauthenticated request body, in bytes per second of waiting.
     pub slowest: u64,
-    /// How far behind that it may be.
+    /// How far a body may lag behind the minimum rate.
     pub slack: Duration,
-    /// How long a stranger may leave an answer unread.
+    /// How long an unauthenticated client may leave a response unread.
     pub stall: Duration,
-    /// How long who has authenticated may pause: in sending a body, and in reading an answer.
+    /// How long an authenticated client may pause while sending a body or reading a response.
     pub pause: Duration,
 }
 
-/// What a listener is for, which decides its part of the descriptors.
+/// A listener's role, which determines its share of the file descriptors.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// The users' port of a directory node.
     Users,
-    /// The port of a directory node for the others.
+    /// A directory node's port for other cluster members.
     Peers,
     /// The port of a file server.
     Blobs,
-    /// Where a process is watched.
+    /// The port for metrics and health probes.
     Monitoring,
 }
 
 impl Limits {
-    /// Those of a file server.
+    /// Returns the limits for a file server.
     pub fn of_file_server(config: &FileServerConfig) -> Self {
         Self::new(Purpose::Blobs, &config.connections)
     }
 
-    /// The limits for one of `servers` that share these, so that none can take the connections of the others.
+    /// Divides these limits among `servers` servers, so that none can take the connections of the others.
     #[doc(hidden)]
     #[must_use]
     pub fn share(&self, servers: usize) -> Self {
@@ -63,12 +65,11 @@ impl Limits {
         Self { total, strangers, per_address, per_user, reserved, ..self.clone() }
     }
 
-    /// Those of the listener for metrics.
     pub(crate) fn of_monitoring() -> Self {
         Self::for_descriptors(Purpose::Monitoring, descriptors::allowed())
     }
 
-    /// What is configured, and for the rest what the descriptors of this process allow.
+    /// Returns the configured limits. Without a configured maximum, the file descriptor limit determines it.
     #[doc(hidden)]
     pub fn new(purpose: Purpose, configured: &Connections) -> Self {
         let mut limits = Self::for_descriptors(purpose, descriptors::allowed());
@@ -85,21 +86,21 @@ impl Limits {
         }
     }
 
-    /// Half of a directory node's descriptors are its databases'. Of the other half users have a quarter, since each may
-    /// need two connections to file servers more; members have two quarters, as every file server calls there.
-    /// A file server opens up to two files for each connection.
+    /// A directory node's databases get half of its file descriptors. Users get a quarter of the rest, because each may
+    /// need two more connections to file servers. Members get two quarters, because every file server connects. A file
+    /// server opens up to two files per connection.
     pub(crate) fn for_descriptors(purpose: Purpose, allowed: u64) -> Self {
         let (part, most) = match purpose {
             Purpose::Users => (allowed / 8, 16_384),
             Purpose::Peers => (allowed / 4, 4_096),
             Purpose::Blobs => (allowed / 4, 8_192),
-            // A few ask, now and then.
+            // Only a few clients connect, and rarely.
             Purpose::Monitoring => (allowed / 16, 128),
         };
         Self::of_total(usize::try_from(part.clamp(64, most)).unwrap_or(usize::MAX))
     }
 
-    /// With the parts of a total that are not configured. Eyeballed: each is large beside what an honest caller has.
+    /// Derives the other limits from `total`. The shares are estimates, well above the needs of a legitimate client.
     fn of_total(total: usize) -> Self {
         Self {
             total,
@@ -118,7 +119,7 @@ impl Limits {
 }
 
 impl Default for Limits {
-    /// Those of nodes among themselves.
+    /// Returns the limits for a directory node's peer port.
     fn default() -> Self {
         Self::for_descriptors(Purpose::Peers, descriptors::allowed())
     }
@@ -134,7 +135,7 @@ mod tests {
         let peers = Limits::for_descriptors(Purpose::Peers, 1024);
         assert_eq!((users.total, users.strangers, users.per_address), (128, 64, 32));
         let watchers = Limits::for_descriptors(Purpose::Monitoring, 1024);
-        // The databases have half, each user up to two connections of a node's own.
+        // The databases get half. For each user connection, the node opens up to two of its own.
         assert!(512 + users.total + peers.total + watchers.total < 1024, "{users:?} {peers:?} {watchers:?}");
         let blobs = Limits::for_descriptors(Purpose::Blobs, 1024);
         assert!(3 * blobs.total + watchers.total < 1024, "{blobs:?}");

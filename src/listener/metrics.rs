@@ -1,23 +1,22 @@
-//! What listeners tell Prometheus.
+//! The listeners' Prometheus metrics.
 
 use prometheus_client::encoding::EncodeLabelSet;
 
 use ringmaster_telemetry::{Counter, Family, Gauge};
 
-/// One listener.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct At {
     pub(super) listener: &'static str,
 }
 
-/// What became of a connection, or of whom it is.
+/// `what` is the kind of client, or the reason why a connection was closed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Of {
     pub(super) listener: &'static str,
     pub(super) what: &'static str,
 }
 
-/// Counts of all listeners of a process. A clone counts into the same.
+/// The metrics of all listeners of a process. Clones share the counters.
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
     pub(super) open: Family<Of, Gauge>,
@@ -25,7 +24,6 @@ pub struct Counts {
     pub(super) refused: Family<At, Counter>,
 }
 
-/// A name, and what it says.
 pub(crate) type Named = (&'static str, &'static str);
 
 impl Counts {

@@ -1,8 +1,8 @@
 //! The monitoring listener of a process: `/metrics` for Prometheus, `/healthz` for liveness probes, and on a file server
 //! `/readyz` for readiness probes.
 //!
-//! The numbers tell a stranger who is where, how much there is and what fails just now. So the listener is on loopback
-//! unless a token is configured, and on no port that users or file servers call.
+//! The metrics reveal the cluster's topology, size and current failures. The listener therefore has its own port, and
+//! is on loopback unless a token is configured.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -28,15 +28,15 @@ use crate::{Counts, Gate, Lease, Limits, Who};
 use ringmaster_platform::local;
 use ringmaster_telemetry::{METRICS_MEDIA_TYPE, Shared};
 
-/// Of a token, in bytes: what nobody guesses, and what a header has room for.
+/// A token must be too long to guess, and fit into a header.
 const TOKEN_BYTES: std::ops::RangeInclusive<usize> = 16..=1024;
-/// At the end a page in hand is not worth waiting for.
+/// The shutdown grace period is short, because a scrape in flight is not worth waiting for.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Makes the page of metrics, or says why it cannot.
+/// Renders the metrics page, or returns an error message.
 pub type Page = Box<dyn Fn() -> BoxFuture<'static, Result<Bytes, String>> + Send + Sync>;
 
-/// Where a process is watched, and by whom it may be.
+/// The socket and optional access token for a process's metrics and health probes.
 #[derive(Debug)]
 pub struct Monitoring {
     listener: TcpListener,
@@ -93,17 +93,17 @@ impl Token {
 struct Watched {
     token: Option<Token>,
     page: Page,
-    /// One page for all who ask at once: it reads the index.
+    /// Concurrent scrapes share one result, because rendering reads the index.
     shared: Shared<Result<Bytes, String>>,
 }
 
 impl Monitoring {
-    /// For whoever reaches the listener: this machine alone, where it is on loopback.
+    /// Serves every client that can reach `listener`, without a token.
     pub const fn open(listener: TcpListener) -> Self {
         Self { listener, token: None, readiness: None }
     }
 
-    /// For whoever has the token in `token_file`, where one is named.
+    /// Requires the token in `token_file`, if one is given.
     ///
     /// # Errors
     /// When the file cannot be read, may be read by others than its owner, or holds no token.
@@ -118,7 +118,7 @@ impl Monitoring {
         Self { readiness: Some(Readiness(Arc::new(obstacle))), ..self }
     }
 
-    /// Where it listens.
+    /// Returns the local address.
     ///
     /// # Errors
     /// When the socket is gone.
@@ -126,7 +126,7 @@ impl Monitoring {
         self.listener.local_addr()
     }
 
-    /// Answers until `stop`.
+    /// Serves requests until `stop`.
     #[doc(hidden)]
     pub async fn serve(self, counts: Counts, page: Page, stop: CancellationToken) {
         let watched = Arc::new(Watched { token: self.token, page, shared: Shared::default() });
@@ -157,7 +157,7 @@ async fn metrics(State(watched): State<Arc<Watched>>, lease: Option<Extension<Le
             let said = "send the token from `metrics.token_file` as `Authorization: Bearer TOKEN`\n";
             return (StatusCode::UNAUTHORIZED, [(header::WWW_AUTHENTICATE, "Bearer")], said).into_response();
         }
-        // Whoever has it keeps his place before strangers, and always finds one: members are never too many.
+        // Counting the client as a member protects it from eviction. Members are never refused a slot.
         if let Some(Err(crowded)) = lease.map(|Extension(lease)| lease.is_of(Who::Member)) {
             tracing::warn!(?crowded, "no connection slot for an authenticated metrics client: this is a bug");
         }
@@ -176,7 +176,7 @@ async fn unknown() -> Response {
     (StatusCode::NOT_FOUND, "this port serves /metrics, /healthz and, on a file server, /readyz\n").into_response()
 }
 
-/// Whatever it is, no browser is to take it for a page.
+/// Keeps browsers from interpreting a response as HTML.
 async fn harmless(mut response: Response) -> Response {
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response

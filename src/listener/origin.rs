@@ -1,8 +1,8 @@
-//! Where a request comes from, behind proxies.
+//! Determines a client's address behind proxies.
 //!
-//! What a proxy adds to a request is believed of the proxies that the operator has named, and of nobody else. Each hop
-//! appends the address that called it, so the list is read from its end: the first address that is no trusted proxy's is
-//! where the request came from, and whatever stands before it its sender may have made up.
+//! Forwarding headers are trusted only from the configured proxies. Each hop appends the address of its caller, so the
+//! list is read from the end. The first address that is not a trusted proxy is the client's; the client may have forged
+//! the entries before it.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -11,19 +11,19 @@ use ipnet::IpNet;
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";
-/// Of hops that are looked at: more proxies than anybody has behind one another.
+/// Limit on the hops that are examined, longer than any real chain of proxies.
 const MOST_HOPS: usize = 32;
 
-/// Where a request comes from. It is among the extensions of each.
+/// The client's address and scheme. Every request has this in its extensions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// Of the client, or of the last hop that is known.
+    /// The address of the client, or of the last known hop.
     pub address: IpAddr,
-    /// What the client spoke to the first proxy, where one has told.
+    /// Whether the client used HTTPS, if a trusted proxy has reported it.
     pub https: Option<bool>,
 }
 
-/// The proxies whose word is believed.
+/// The proxies whose forwarding headers are trusted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Proxies(Vec<IpNet>);
 
@@ -47,8 +47,8 @@ impl Proxies {
         let (hops, protos) = forwarded(headers);
         let told = self.client(peer, hops);
         origin.address = match (listed, told) {
-            // A proxy that knows one of the two headers hands the other on as the client has sent it. Which it is, nobody
-            // here can tell.
+            // A proxy that sets only one of the two headers passes the other on from the client. It is unknown which
+            // one is forged.
             (Some(listed), Some(told)) if listed != told => peer,
             (listed, told) => listed.or(told).unwrap_or(peer),
         };
@@ -62,8 +62,8 @@ impl Proxies {
         origin
     }
 
-    /// The rightmost that is no trusted proxy's; where all are, the leftmost. A hop that has no address ends the list: it is
-    /// the one before it, towards us, that counts then. Nothing where there is no list.
+    /// Returns the rightmost hop that is not a trusted proxy, or the leftmost if all are trusted. At a hop without an
+    /// address, returns the next hop towards this server. Returns `None` for an empty list.
     fn client(&self, peer: IpAddr, hops: Vec<Option<IpAddr>>) -> Option<IpAddr> {
         if hops.is_empty() {
             return None;
@@ -80,7 +80,7 @@ impl Proxies {
     }
 }
 
-/// Each hop in turn, nothing for one that is no address.
+/// Returns the hops in order, with `None` for an invalid address.
 fn x_forwarded_for(headers: &HeaderMap) -> Vec<Option<IpAddr>> {
     let values = headers.get_all(FORWARDED_FOR).iter();
     values.flat_map(|value| value.to_str().unwrap_or("?").split(',').map(address).collect::<Vec<_>>()).collect()
@@ -100,14 +100,14 @@ fn forwarded(headers: &HeaderMap) -> (Vec<Option<IpAddr>>, Vec<String>) {
                     protos.push(value.to_owned());
                 }
             }
-            // One that does not say whom it stands for hides him.
+            // An element without `for` hides its client.
             hops.push(hop.flatten());
         }
     }
     (hops, protos)
 }
 
-/// With or without a port, an IPv6 one in brackets or plain.
+/// Parses an address with an optional port. Brackets around an IPv6 address are optional.
 fn address(text: &str) -> Option<IpAddr> {
     let text = text.trim().trim_matches('"');
     let plain = text.parse().or_else(|_| text.parse::<SocketAddr>().map(|address| address.ip()));
@@ -155,7 +155,7 @@ mod tests {
             ("10.0.0.1", &[(FWD, "For=\"[2001:db8::5]:4711\"")], "2001:db8::5"),
             ("10.0.0.1", &[(FWD, "for=1.1.1.1, for=_hidden")], "10.0.0.1"),
             ("10.0.0.1", &[(FWD, "for=1.1.1.1, proto=https")], "10.0.0.1"),
-            // One of the two is the client's own.
+            // The client has supplied one of the two headers.
             ("10.0.0.1", &[(FWD, "for=1.1.1.1"), (XFF, "203.0.113.9")], "10.0.0.1"),
             ("10.0.0.1", &[(FWD, "for=203.0.113.9"), (XFF, "203.0.113.9")], "203.0.113.9"),
         ] {

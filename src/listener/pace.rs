@@ -1,4 +1,4 @@
-//! A connection whose other side must keep up: it sends heads in time, and reads what it asked for.
+//! Timeouts for clients that are slow to send request headers or to read responses.
 
 use std::io;
 use std::pin::Pin;
@@ -15,19 +15,18 @@ use super::rejection::Refusal;
 /// Just below a power of two, because hyper doubles its buffer whenever a read fills it.
 const MAX_UNAUTHENTICATED_READ: usize = 64 * 1024 - 1;
 
-/// Fails a read that waits too long for a head, and a write that has made no progress for too long. Without the second a
-/// client that stops reading in mid-download would hold its file and its memory for as long as it likes; TCP itself is
-/// content with that.
+/// Fails a read that waits too long for request headers, and a write that makes no progress for too long. TCP has no
+/// such write timeout, so a client that stops reading a download could otherwise hold its file and memory indefinitely.
 pub(super) struct Paced<S> {
     stream: S,
     lease: Lease,
-    /// Runs while a head is waited for.
+    /// Runs while waiting for request headers.
     reading: Option<Pin<Box<Sleep>>>,
     /// Runs while a write waits.
     writing: Option<Pin<Box<Sleep>>>,
-    /// Bytes come for many requests, and for none: they say nothing of a head.
+    /// Set for HTTP/2, where incoming bytes do not imply the start of request headers.
     is_of_many: bool,
-    /// What is sent in the place of hyper's own answer to a head that it cannot read.
+    /// The unsent rest of the response that replaces hyper's own response to unparsable headers.
     refusal: Option<Bytes>,
     /// How much of the next request's first line has been read.
     line: RequestLine,
@@ -38,18 +37,18 @@ impl<S> Paced<S> {
         Self { stream, lease, reading: None, writing: None, is_of_many: false, refusal: None, line: RequestLine::Start }
     }
 
-    /// Of a connection that carries many requests at once.
+    /// Wraps an HTTP/2 connection.
     pub(super) fn of_many(stream: S, lease: Lease) -> Self {
         Self { is_of_many: true, ..Self::new(stream, lease) }
     }
 
-    /// Whether what is written may be hyper's own answer to a head that it cannot read.
+    /// Whether the current write may be hyper's own response to unparsable headers.
     fn may_be_refusal(&self) -> bool {
         !self.is_of_many && self.lease.awaited().is_some()
     }
 
     fn patient_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // The next request is waited for when the answer to the last one has left.
+        // The read timeout applies only after the previous response has been written.
         let Some(deadline) = self.lease.awaited().filter(|_| self.writing.is_none()) else {
             self.reading = None;
             return Poll::Pending;
@@ -68,7 +67,7 @@ impl<S> Paced<S> {
             self.line = RequestLine::Start;
             if self.writing.take().is_some() {
                 self.lease.waits(false);
-                // The read that did not count its time meanwhile has to begin to.
+                // The read timer was suspended during the write, and must now start.
                 cx.waker().wake_by_ref();
             }
             return written;

@@ -1,8 +1,8 @@
-//! What a head that cannot be read is answered with.
+//! The response to request headers that cannot be parsed.
 //!
-//! Hyper answers it by itself, with a status and no body, and lets nobody say more. So its answer is recognized on its way
-//! out, and a problem document is sent in its place: it is the only one that is written while no request is in hand, and
-//! ours have a body.
+//! Hyper responds by itself, with a status and no body, and offers no way to change that. Its response is therefore
+//! replaced with a problem document as it is written. It is recognizable because it has no body and is written while no
+//! request is in flight.
 
 use bytes::Bytes;
 
@@ -14,12 +14,12 @@ use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
 pub(super) enum Refusal {
     Unreadable,
     TooLong,
-    /// Of a connection that begins without TLS where there is TLS.
+    /// The client sent plain HTTP to a TLS port.
     Plain,
 }
 
 impl Refusal {
-    /// Whether bytes on their way out are hyper's own answer.
+    /// Recognizes hyper's own error response in outgoing bytes.
     pub(super) fn of(bytes: &[u8]) -> Option<Self> {
         let has = |text: &[u8]| bytes.windows(text.len()).any(|part| part.eq_ignore_ascii_case(text));
         let refusal = match bytes.strip_prefix(b"HTTP/1.1 ")?.get(..4)? {
@@ -30,7 +30,7 @@ impl Refusal {
         (bytes.ends_with(b"\r\n\r\n") && has(b"\r\ncontent-length: 0\r\n")).then_some(refusal)
     }
 
-    /// The answer in its place, head and body.
+    /// Builds the replacement response, with headers and body.
     pub(super) fn page(self, lease: &Lease) -> Bytes {
         let (code, detail) = match self {
             Self::Unreadable => (
@@ -44,7 +44,7 @@ impl Refusal {
             ),
             Self::Plain => (Code::InvalidRequest, "this port requires TLS: use https:// instead of http://"),
         };
-        // The request was never read, so that it has no id of its own; the log has the same one.
+        // An unparsed request has no id, so the response and the log use the connection's.
         let id = format!("{}-{}", lease.listener(), lease.number());
         tracing::debug!(
             request_id = id,

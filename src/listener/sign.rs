@@ -1,12 +1,12 @@
-//! What a request is told of the connection that it comes by.
+//! Adds information about the connection to each request.
 
 use http::Request;
 
 use super::admission::{Block, Lease};
 
 impl Lease {
-    /// Puts into a request's extensions whose connection it comes by and where it comes from. The connection of a proxy is
-    /// for the time that of the request's sender.
+    /// Puts the lease and the origin into the request's extensions. A proxy's connection is attributed to the client of
+    /// this request.
     pub(super) fn sign<B>(&self, request: &mut Request<B>, alone: bool) {
         let origin = self.proxies().origin(self.from().ip(), request.headers());
         if self.is_of_proxy() {

@@ -1,4 +1,4 @@
-//! What a server listens on: a TCP socket, or a port of the simulated network.
+//! A server's listening socket: TCP, or a port of the simulated network.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -22,7 +22,7 @@ pub(super) enum Bound {
     Simulated { port: u16, requests: mpsc::UnboundedReceiver<Incoming> },
 }
 
-/// Not registered with a runtime, because its server may run on another one.
+/// The stream is not registered with a runtime, because its server may run on another one.
 type Handed = (std::net::TcpStream, SocketAddr);
 
 #[derive(Debug)]
@@ -43,7 +43,7 @@ impl Source {
     }
 }
 
-/// Where a switch puts the connections for one server. See [`Socket::behind_switch`].
+/// Passes connections from a switch to one server. See [`ListenSocket::behind_switch`].
 #[derive(Clone, Debug)]
 pub struct Inlet(Queue);
 
@@ -92,7 +92,8 @@ impl Socket {
         Ok(Self(Bound::Simulated { port, requests: host.network().listen(port) }))
     }
 
-    /// The socket of one of the servers that share `port`. It gets the connections that are put into the inlet.
+    /// Creates the socket for one of the servers that share `port`. It accepts the connections passed to the returned
+    /// sender.
     pub fn behind_switch(port: u16) -> (Inlet, Self) {
         if host::is_simulated() {
             let (queue, requests) = mpsc::unbounded_channel();

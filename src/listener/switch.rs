@@ -27,7 +27,7 @@ const MAX_POLL: Duration = Duration::from_millis(500);
 /// Finds the server for a route name, or for a caller that has sent none. Without a server the connection is closed.
 pub type Routes = Arc<dyn Fn(Option<&[u8]>) -> Option<Inlet> + Send + Sync>;
 
-/// Hands on connections until `stop`. `gate` bounds those whose ClientHello has not arrived yet.
+/// Routes connections until `stop`. `limiter` bounds those whose ClientHello has not arrived yet.
 pub async fn switch(socket: Socket, gate: Gate, routes: Routes, stop: CancellationToken) {
     match socket.0 {
         Bound::Tcp(mut source) => {

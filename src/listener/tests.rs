@@ -1,5 +1,5 @@
-//! A listener with real connections on loopback. Times are short, and what must not happen in them is waited for with a
-//! request that comes through.
+//! Tests of a listener with real connections on loopback. Timeouts are short. To show that something does not happen, a
+//! test waits for another request to succeed.
 
 use std::net::SocketAddr;
 
@@ -35,7 +35,7 @@ async fn start(limits: Limits) -> (SocketAddr, Gate, tokio::task::JoinHandle<()>
     (address, gate, served)
 }
 
-/// Answers with what was sent. `/user/N` and `/member` say whose the connection is, `/much` is a large answer.
+/// Starts an echo server. `/user/N` and `/member` authenticate the connection, and `/much` returns a large response.
 async fn start_at(gate: Gate) -> (SocketAddr, tokio::task::JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
@@ -71,7 +71,7 @@ async fn connect_from(address: SocketAddr, from: &str) -> TcpStream {
     socket.connect(address).await.expect("it listens")
 }
 
-/// The status, or nothing where the connection ends without an answer.
+/// The status, or `None` if the connection ends without a response.
 async fn status(stream: &mut TcpStream) -> Option<u16> {
     let mut text = Vec::new();
     while !text.ends_with(b"\r\n\r\n") {
@@ -111,7 +111,7 @@ async fn the_newest_stranger_gets_the_place_of_the_one_who_is_silent_for_longest
     let mut own = connect(address).await;
     assert_eq!(ask(&mut own, "/").await, Some(200));
     assert!(is_closed(&mut silent[0]).await);
-    // Whoever has just asked for something is behind all who have not.
+    // A connection that has just sent a request is evicted after all that have not.
     let mut other = connect(address).await;
     assert!(is_closed(&mut silent[1]).await);
     assert_eq!(ask(&mut own, "/").await, Some(200));
@@ -155,7 +155,7 @@ async fn who_has_authenticated_keeps_his_place_and_members_find_one() {
     for (user, stream) in (1..).zip(&mut users) {
         assert_eq!(ask(stream, &format!("/user/{user}")).await, Some(200), "user {user}");
     }
-    // All places are those of users and members now: who comes next finds none.
+    // Users and members now hold all slots, so the next connection is closed.
     assert!(is_closed(&mut connect(address).await).await);
 }
 
@@ -197,7 +197,8 @@ async fn heads_and_bodies_of_strangers_must_come_in_time_and_who_is_known_may_pa
 
     let mut unread = connect(address).await;
     unread.write_all(b"GET /much HTTP/1.1\r\nhost: x\r\n\r\n").await.expect("it is sent");
-    // Nothing is read until the server has given it up. What its kernel took is all that comes.
+    // The client reads nothing until the server has given up, and then gets only the bytes that the kernel had
+    // buffered.
     tokio::time::sleep(4 * short).await;
     let mut rest = Vec::new();
     let _ = tokio::time::timeout(SOON, unread.read_to_end(&mut rest)).await.expect("it ends");
@@ -241,7 +242,7 @@ async fn a_proxys_connection_is_whoevers_request_it_carries() {
         stream.write_all(request.as_bytes()).await.ok()?;
         status(stream).await
     };
-    // As many connections as the proxy likes, before they carry anything.
+    // The per-address limit does not apply to a proxy's connections before they carry a request.
     let mut all = Vec::new();
     for _ in 0..8 {
         all.push(connect(address).await);
@@ -254,12 +255,12 @@ async fn a_proxys_connection_is_whoevers_request_it_carries() {
     assert_eq!(ask(&mut more, "/", "9.9.9.9, 203.0.113.0").await, Some(200));
     assert!(is_closed(&mut all[0]).await, "an address takes places from itself, also behind a proxy");
     assert_eq!(ask(&mut all[1], "/", "203.0.113.1").await, Some(200));
-    // Nobody but a proxy is believed.
+    // Only a proxy is trusted to name the client's address.
     let mut direct = connect_from(address, "127.0.0.2").await;
     assert_eq!(ask(&mut direct, "/", "203.0.113.1").await, Some(200));
     assert_eq!(ask(&mut all[3], "/", "203.0.113.1").await, Some(200));
 
-    // A user's request makes it the user's, the next one of somebody unknown a stranger's again.
+    // A user's request assigns the connection to that user, and an anonymous request makes it unauthenticated again.
     let count = |what| gate.counts().open.get_or_create(&metrics::Of { listener: "test", what }).get();
     let strangers = count("stranger");
     assert_eq!(ask(&mut all[1], "/user/1", "203.0.113.1").await, Some(200));

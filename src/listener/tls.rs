@@ -15,11 +15,11 @@ use super::rejection::Refusal;
 use ringmaster_platform::host;
 use ringmaster_trust::{Credentials, MEMBER_SEND_BUFFER, Proven};
 
-/// For who spoke plain HTTP to read why that is none.
+/// How long a client that sent plain HTTP has to read the error response.
 const FAREWELL: Duration = Duration::from_secs(1);
 
-/// What a listener shows and asks for, as of now: each handshake asks anew, so that certificates are exchanged without
-/// anybody noticing.
+/// Returns the current TLS configuration. It is called for each handshake, so that certificates can be replaced without
+/// interruption.
 pub type Handshake = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
 /// The TLS configuration of a port.
@@ -33,7 +33,7 @@ pub(super) enum Kind {
 }
 
 impl Tls {
-    /// For a port that members call. With `allows_strangers`, a caller may also connect without a certificate.
+    /// For a port that members call. With `allows_anonymous`, a caller may also connect without a certificate.
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
@@ -50,15 +50,15 @@ impl Tls {
     }
 }
 
-/// Tells who speaks plain HTTP here to speak TLS, and ends the connection: a handshake would break it off without a word.
-/// Of TLS no first byte is a letter.
+/// Returns the stream unless the client sends plain HTTP or nothing. Plain HTTP gets an error response, because a
+/// failed handshake would explain nothing. TLS never starts with a letter.
 pub(super) async fn unless_plain(mut stream: TcpStream, lease: &Lease) -> Option<TcpStream> {
     let mut first = [0];
     let came = tokio::time::timeout(lease.limits().head, stream.peek(&mut first)).await;
     match came.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
         Ok(1..) if !first[0].is_ascii_uppercase() => return Some(stream),
         Ok(1..) => {
-            // What has come fits into what a kernel holds, and so does this: nobody is waited for.
+            // The response fits into the kernel's buffer, so the write need not wait.
             let _ = stream.try_write(Refusal::Plain.page(lease).as_ref());
             let _ = tokio::time::timeout(FAREWELL, drain(&mut stream)).await;
         }
@@ -68,20 +68,20 @@ pub(super) async fn unless_plain(mut stream: TcpStream, lease: &Lease) -> Option
     None
 }
 
-/// Reads on for a moment: where a connection is closed with bytes unread, its other side loses what was written.
+/// Discards the remaining input. Closing a socket with unread bytes can make the client lose the response.
 async fn drain(stream: &mut TcpStream) {
     let mut rest = [0; 4096];
     let _ = stream.shutdown().await;
     while let Ok(1..) = stream.read(&mut rest).await {}
 }
 
-/// What both sides have agreed on.
+/// Whether ALPN has negotiated HTTP/2.
 pub(super) fn is_http2<T>(stream: &TlsStream<T>) -> bool {
     stream.get_ref().1.alpn_protocol() == Some(b"h2")
 }
 
-/// Takes the place of the plain connection. It has the time of a first head, and its caller waits for it under the lease of
-/// the connection, so that it can be cut like any other that keeps us waiting.
+/// Performs the TLS handshake within the header timeout. The caller runs it under the connection's lease, so a slow
+/// handshake can be evicted.
 pub(super) async fn accept<T>(stream: T, lease: &Lease, handshake: &Handshake) -> Option<(TlsStream<T>, Option<Proven>)>
 where
     T: AsyncRead + AsyncWrite + Unpin,

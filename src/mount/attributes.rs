@@ -8,14 +8,14 @@ use ringmaster_protocol::fs::{Inode, InodeKind, Posix, PosixChange};
 use rustix::process::{getegid, geteuid};
 use tokio::time::Instant;
 
-/// The promised second, less a margin for the kernel's coarse clock.
+/// The documented staleness bound of one second, less a margin for the kernel's coarse clock.
 pub(crate) const TTL: Duration = Duration::from_millis(950);
 pub(crate) const SET_GID: u32 = 0o2000;
 const SET_UID: u32 = 0o4000;
 /// The buffer size that programs are advised to use. Every `write` is a round trip to this process.
 const IO_BYTES: u32 = 128 << 10;
 
-/// The owner of entries that have none.
+/// The uid and gid of entries without a stored owner: those of this process.
 static MOUNTER: LazyLock<(u32, u32)> = LazyLock::new(|| (geteuid().as_raw(), getegid().as_raw()));
 
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +30,8 @@ pub(crate) struct Attributes {
     pub linked: bool,
     /// For a directory, 1 means that its subdirectories are not counted, as on ext4.
     pub links: u32,
-    /// The start of the query or the end of the change that returned them, so that a slow query never undoes a change.
+    /// The start of the query or the end of the change that returned these attributes, so that a slow query never
+    /// overwrites the result of a change.
     pub as_of: Instant,
 }
 

@@ -20,9 +20,9 @@ use crate::remote::{Remote, stale_if_missing};
 
 /// Each block costs a request. Larger ones gain little, and waste more on short reads.
 const BLOCK: u64 = 4 << 20;
-/// 64 MiB.
+/// 64 MiB in total.
 const BLOCKS_IN_MEMORY: usize = 16;
-/// Blocks ahead of one reader; all readers together may have twice as many in flight.
+/// Maximum blocks to prefetch for one reader. All readers together may have twice as many in flight.
 const READ_AHEAD: usize = 3;
 /// Whole blocks are fetched after this many sequential bytes, and for files up to this size.
 const SEQUENTIAL: u64 = 256 << 10;
@@ -30,7 +30,7 @@ const SEQUENTIAL: u64 = 256 << 10;
 const PENDING_STORES: usize = 4;
 /// Blocks of large files that readers may wait for at once. Further readers get only the range that they asked for.
 const AWAITED_BLOCKS: usize = 8;
-/// Downloads that are remembered: up to 64 GiB.
+/// Number of recently downloaded blocks whose keys are tracked. They cover up to 64 GiB.
 const REMEMBERED_BLOCKS: usize = 16_384;
 
 #[derive(Clone)]
@@ -50,7 +50,8 @@ pub(crate) struct Streak {
 }
 
 impl Streak {
-    /// Returns the bytes that were read in sequence before. The kernel's parallel requests may arrive out of order.
+    /// Records a read, and returns the number of sequential bytes that preceded it. Small gaps are tolerated, because
+    /// the kernel's parallel requests may arrive out of order.
     pub(crate) fn advance(&mut self, range: &Range<u64>) -> u64 {
         let length = range.end - range.start;
         let before = if range.start.abs_diff(self.end) <= 4 * length { self.bytes } else { 0 };
@@ -86,7 +87,7 @@ impl Blocks {
         streak: u64,
     ) -> Result<Fetched> {
         let numbers = range.start / BLOCK..range.end.div_ceil(BLOCK);
-        // Once per block, or many readers would keep evicting and downloading each other's read-ahead.
+        // Prefetch only once per block, or many readers would keep evicting and downloading each other's read-ahead.
         if range.contains(&extent(numbers.end - 1).start) {
             for number in (numbers.end..size.div_ceil(BLOCK)).take(READ_AHEAD.min((streak / (BLOCK / 2)) as usize)) {
                 self.prefetch((content, number));
@@ -110,7 +111,7 @@ impl Blocks {
             if let Some(bytes) = self.load(key, within.clone()).await {
                 return Ok(Fetched { bytes, is_exact: true });
             }
-            // A block that was evicted while it was being read would be evicted again.
+            // Do not refetch a whole block that was evicted while it was being read: it would be evicted again.
             let is_first_need = within.start == 0 || streak < SEQUENTIAL + within.len() as u64;
             if size > SEQUENTIAL && streak >= SEQUENTIAL && (is_first_need || !self.was_downloaded(key)) {
                 permit = self.awaited.try_acquire().ok();
@@ -165,8 +166,9 @@ impl Blocks {
         if let Some((_, fetch)) = recent.iter().find(|(other, _)| *other == key) {
             return fetch.clone();
         }
-        // Most large files are read once, and storing them would slow the read and evict everything else. A reader with this
-        // share of the memory also keeps its read-ahead there until it is needed.
+        // Do not cache streamed blocks on disk: most large files are read once, and storing them would slow the read
+        // and evict everything else. A reader that holds half of the blocks in memory also keeps its read-ahead there
+        // until it is needed.
         let is_near = |other: &BlockKey| other.0 == key.0 && other.1.abs_diff(key.1) <= BLOCKS_IN_MEMORY as u64;
         let is_stream = recent.iter().filter(|(other, _)| is_near(other)).count() >= BLOCKS_IN_MEMORY / 2;
         let is_worth_storing = !is_stream || self.was_downloaded(key);

@@ -16,7 +16,7 @@ const MAX_BLOCKS: usize = 100_000;
 /// The allocation unit of common file systems.
 const PAGE: u64 = 4096;
 
-/// Bytes that never change: a version of a file, or a state of a draft.
+/// Identifies immutable data: a version of a file, or a state of a draft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Content {
     pub id: u64,
@@ -32,7 +32,7 @@ pub(crate) type BlockKey = (Content, u64);
 #[derive(Default)]
 struct Stored {
     keys: HashSet<BlockKey>,
-    /// With their sizes, oldest first.
+    /// The blocks and their sizes, oldest first.
     order: VecDeque<(BlockKey, u64)>,
     bytes: u64,
 }
@@ -48,7 +48,8 @@ pub(crate) struct Cache {
 }
 
 impl Cache {
-    /// Also removes the folders of mounts that were killed. They hold nothing that was acknowledged.
+    /// Creates this mount's folder, and removes the folders of mounts that were killed. Those hold no acknowledged
+    /// data.
     pub(crate) fn open(base: &Path, limit: u64) -> io::Result<Self> {
         local::make_folders(base, 0o700)?;
         let base = base.canonicalize()?;
@@ -65,7 +66,7 @@ impl Cache {
         local::close_folder(folder.path())?;
         let lock = local::create_private(&folder.path().join("lock"))?;
         lock.lock()?;
-        // Made now, because the disk may be full when it is needed.
+        // Create it now, because the disk may be full when it is needed.
         let unsaved = base.join("unsaved");
         local::make_folders(&unsaved, 0o700)?;
         Ok(Self { folder, _lock: lock, unsaved, limit, dirty: AtomicU64::new(0), stored: Mutex::default() })
@@ -75,7 +76,7 @@ impl Cache {
         NamedTempFile::with_prefix_in("dirty-", &self.folder)
     }
 
-    /// Moves a spool to where no mount deletes it, next to a description.
+    /// Moves a spool to the `unsaved` folder, which no mount cleans up, and writes its description beside it.
     pub(crate) fn keep(&self, spool: NamedTempFile, name: &str, description: &str) -> io::Result<PathBuf> {
         self.evict_to(0);
         local::make_folders(&self.unsaved, 0o700)?;
@@ -88,7 +89,7 @@ impl Cache {
         Ok(path)
     }
 
-    /// 0 if it is unknown.
+    /// Returns 0 if the free space is unknown.
     pub(crate) fn free_disk_bytes(&self) -> u64 {
         rustix::fs::statvfs(self.folder.path()).map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
     }

@@ -59,7 +59,7 @@ impl Call {
     }
 }
 
-/// When data was last uploaded. It distinguishes a long commit from an outage.
+/// The time of the last successful upload, which distinguishes a long commit from an outage.
 #[derive(Default)]
 pub(crate) struct Progress(Mutex<Option<Instant>>);
 

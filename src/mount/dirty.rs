@@ -33,7 +33,8 @@ pub(crate) enum Change<'a> {
     },
 }
 
-/// The fields apply in the order of [`Edit`], to whichever version is current at the commit.
+/// A file's uncommitted changes. They apply in the field order of [`Edit`], to the version that is current at the
+/// commit.
 pub(crate) struct Dirty {
     cache: Arc<Cache>,
     /// The smallest size that the file was truncated to.
@@ -121,7 +122,7 @@ impl Dirty {
     /// Starts or continues the early upload if the written byte at `offset` belongs to a run that is too long for one patch.
     pub(crate) fn upload_early(&mut self, uploader: &Uploader, file_id: u64, offset: u64) {
         let Some(run) = self.written.overlapping(&(offset..offset + 1)).next() else { return };
-        // The commit applies any other truncation to the draft, where it would cut off what was sent.
+        // The commit applies a truncation to a nonzero size to the draft, where it would cut off uploaded data.
         if run.end - run.start <= PATCH_BYTES || self.truncate.is_some_and(|size| size > 0) {
             return;
         }
@@ -142,7 +143,7 @@ impl Dirty {
         self.cache.add_dirty(bytes);
     }
 
-    /// The start of `range` that has to be read from the committed version.
+    /// Returns the prefix of `range` that has to be read from the committed version.
     pub(crate) fn needed(&self, range: Range<u64>) -> Range<u64> {
         let kept = overlap(&range, &(0..self.truncate.unwrap_or(u64::MAX)));
         if self.written.contains(&kept) { 0..0 } else { kept }

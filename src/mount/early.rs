@@ -23,7 +23,7 @@ use crate::uploader::{Draft, PATCH_BYTES, Uploader};
 /// Leaves the memory of one patch to the commits of other files.
 const PARALLEL_PATCHES: usize = 3;
 
-/// Dropping it stops the upload and discards the draft.
+/// A background upload to a draft. Dropping it stops the upload and discards the draft.
 pub(crate) struct EarlyUpload {
     /// The draft started empty, not with the file's content.
     pub is_rewrite: bool,
@@ -32,7 +32,7 @@ pub(crate) struct EarlyUpload {
     /// The end of the last queued range. Ranges are queued in order, so they never overlap.
     pub end: u64,
     _stop: DropGuard,
-    /// The cache size bounds it, because the bytes are in the spool.
+    /// The queue is bounded by the cache size, because its ranges refer to bytes in the spool.
     queue: mpsc::UnboundedSender<Range<u64>>,
     task: JoinHandle<Result<Draft>>,
 }

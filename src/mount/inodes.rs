@@ -1,7 +1,8 @@
 //! The inodes that the kernel knows, and a bounded cache of attributes.
 //!
-//! An inode stands for one origin of one entry. A file that is replaced gets a new inode, so that the page cache never mixes
-//! the two. The inode number is the file id unless the kernel still uses that number for something else.
+//! An inode represents one entry and one `origin`, which changes when the file's content is replaced rather than
+//! patched. A replaced file thus gets a new inode, so that the page cache never mixes the two. The inode number is the
+//! file id unless the kernel still uses that number for something else.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
@@ -15,7 +16,7 @@ use crate::Result;
 use crate::attributes::{Attributes, TTL};
 
 pub(crate) const ROOT: u64 = 1;
-/// About 10 MiB, and as many as can be fetched before they expire.
+/// About 10 MiB. More attributes than this cannot be fetched before they expire.
 const CACHED_ATTRIBUTES: usize = 50_000;
 
 /// A name in a directory. Only its hash is kept, because the kernel may know millions of inodes.
@@ -44,11 +45,12 @@ pub(crate) struct Node {
 #[derive(Clone, Copy)]
 struct Known {
     attributes: Attributes,
-    /// Invalid attributes remain to outrank older responses.
+    /// Invalidated attributes stay cached, so that an older response cannot take their place.
     is_valid: bool,
     /// When this version was first received.
     since: Instant,
-    /// The file has returned to an earlier version. Responses from before this time may have the deleted one.
+    /// When the file was seen to revert to an earlier version. Responses from before this time may describe the deleted
+    /// version.
     reverted_at: Option<Instant>,
 }
 
@@ -178,8 +180,9 @@ impl Inodes {
         attributes
     }
 
-    /// Ends the inode of a file if a response shows that it has returned to an earlier version, as it does when S3 deletes the
-    /// current one. A response with a lower version is merely late if it was requested before the higher one was received.
+    /// Detaches the inode of a file if a response shows that it has reverted to an earlier version, as it does when S3
+    /// deletes the current one. A response with a lower version is merely late if it was requested before the higher
+    /// version was received.
     pub(crate) fn detach_if_reverted(&mut self, response: &Attributes) -> bool {
         let known = self.attributes.peek(&response.file_id);
         let is_reverted = known.is_some_and(|it| response.version < it.attributes.version && response.as_of > it.since);
@@ -202,7 +205,7 @@ impl Inodes {
         (is_valid && attributes.origin == origin && !self.ttl(attributes.as_of).is_zero()).then_some(attributes)
     }
 
-    /// How much longer a response from that time may be used.
+    /// Returns how much longer a response dated `as_of` may be used.
     pub(crate) fn ttl(&self, as_of: Instant) -> Duration {
         if as_of < self.valid_since { Duration::ZERO } else { TTL.saturating_sub(as_of.elapsed()) }
     }
@@ -213,7 +216,7 @@ impl Inodes {
         }
     }
 
-    /// Forgets everything that relies on version numbers only growing.
+    /// Discards all cached state that assumes that version numbers only grow.
     pub(crate) fn begin_epoch(&mut self) {
         self.epoch += 1;
         self.attributes.clear();

@@ -22,7 +22,7 @@ use crate::volume::{NewEntry, Volume, property_name, range_lock};
 
 /// The kernel's default limit for one request.
 const MAX_WRITE: u32 = 1 << 20;
-/// Read-ahead, page write-back and releases in flight.
+/// Maximum background requests in flight: read-ahead, page write-back and releases.
 const MAX_BACKGROUND: u16 = 64;
 
 pub(crate) struct Kernel {
@@ -303,7 +303,7 @@ impl Filesystem for Kernel {
         reply.ok();
     }
 
-    /// Changes of names are committed before they return.
+    /// There is nothing to sync: directory changes are committed before their calls return.
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _data_only: bool, reply: ReplyEmpty) {
         reply.ok();
     }

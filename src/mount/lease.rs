@@ -15,7 +15,7 @@ const RENEWAL: Duration = Duration::from_secs(LEASE_SECS / 6);
 
 #[derive(Default)]
 pub(crate) struct Lease {
-    /// 0 if there is none.
+    /// 0 if no lease is open.
     id: AtomicU64,
     opening: Mutex<()>,
 }

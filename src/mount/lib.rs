@@ -3,8 +3,9 @@
 //! Start with `volume`, which implements the file operations. `kernel` translates FUSE requests into them, `calls` runs each
 //! request as a task, and `session` mounts and unmounts.
 //!
-//! Locks are taken in this order: the gate of a name, the state of an open file, then any synchronous mutex. A notification
-//! that drops pages or names waits for requests in flight, so none of these locks may be held while waiting for one.
+//! Locks are taken in this order: the lock of a name, the state of an open file, then any synchronous mutex. A kernel
+//! notification that drops pages or names waits for requests in flight, so none of these locks may be held while
+//! waiting for a notification.
 #![cfg(target_os = "linux")]
 
 mod attributes;

@@ -19,7 +19,7 @@ pub(crate) enum Cached {
     Attributes(u64),
     /// The pages and the attributes of an inode.
     Pages(u64),
-    /// The same for an open file, unless they were already dropped for this version and `force` is false.
+    /// Like `Pages`, for an open file. Skipped if the pages were already dropped for this version and `force` is false.
     Version {
         ino: u64,
         version: u64,

@@ -15,7 +15,7 @@ use crate::dirty::Dirty;
 use crate::ranges::Ranges;
 
 pub(crate) struct OpenFile {
-    /// Reads share it. Changes and commits hold it exclusively.
+    /// Reads take the lock shared. Changes and commits take it exclusively.
     pub state: RwLock<State>,
     local: Arc<Mutex<Option<Attributes>>>,
 }
@@ -66,7 +66,7 @@ pub(crate) struct State {
     pub dirty: Option<Dirty>,
     /// The draft that holds the bytes of an unlinked file.
     pub draft: Option<u64>,
-    /// By the kernel's lock owner, and whether the lock is one of `flock`.
+    /// Locks, keyed by the kernel's lock owner and by whether they are `flock` locks.
     pub holders: HashMap<(u64, bool), Held>,
     /// Counts failed commits and lost leases.
     pub failures: u64,
@@ -84,7 +84,8 @@ impl State {
         attributes
     }
 
-    /// Must follow every change of the attributes.
+    /// Publishes the attributes to readers that do not take the state lock. Call it after every change of the
+    /// attributes.
     pub(crate) fn publish(&self) {
         *self.local.lock() = (self.dirty.is_some() || self.draft.is_some()).then(|| self.attributes());
     }
@@ -102,13 +103,13 @@ impl State {
 
 pub(crate) struct Descriptor {
     pub file: Arc<OpenFile>,
-    /// The process id.
+    /// The id of the process that opened the descriptor.
     pub opener: u32,
-    /// Its reads and writes bypass the page cache. `fcntl` can add `O_APPEND` later, but does not change this.
+    /// Whether reads and writes bypass the page cache. `fcntl` can add `O_APPEND` later, but does not change this.
     pub is_direct: bool,
     /// See `Patch::writer`. `None` if it is open only for reading.
     pub writer: Option<u64>,
-    /// [`State::failures`] when it was opened.
+    /// The inode's `failures` count when this descriptor was opened.
     pub failures: u64,
     pub streak: Mutex<Streak>,
 }

@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 use crate::Result;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// Status 429 stands for both rate limits, which pass, and limits on counts, which do not.
+/// How long status 429 is retried. It is short, because 429 means either a temporary rate limit or a permanent limit on
+/// a count.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The cluster keeps idempotency records for 24 hours. A later retry could take effect twice.
 const MAX_TIMEOUT: Duration = Duration::from_secs(23 * 3600);
@@ -23,7 +24,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct Remote {
     pub directory: Directory,
     pub clock: SharedClock,
-    /// Ends all calls with `EIO`.
+    /// Cancelling this token fails all calls with `EIO`.
     pub closed: CancellationToken,
     timeout: Duration,
     warned: Mutex<Option<(Errno, Instant)>>,
@@ -60,7 +61,7 @@ impl Remote {
                 ErrorKind::Refused(problem) if matches!(problem.status, 502..=504) => self.timeout,
                 _ => return Err(errno),
             };
-            // The client gives up shortly before its deadline, which must not earn another full round.
+            // The client gives up shortly before its deadline. The margin prevents another full round of retries.
             if started.elapsed() + (timeout / 4).min(Duration::from_secs(2)) >= timeout {
                 return Err(errno);
             }

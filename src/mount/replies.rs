@@ -74,7 +74,7 @@ respond!(ReplyLock, |reply, conflict: Option<RangeLock>| match conflict {
     }
 });
 
-/// With the size of the caller's buffer; 0 asks for the size that it needs.
+/// The reply and the size of the caller's buffer. A size of 0 asks for the required size.
 impl Respond for (ReplyXattr, u32) {
     type Value = Vec<u8>;
 

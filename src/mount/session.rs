@@ -25,7 +25,8 @@ pub struct Options {
     /// The directory to mount.
     pub remote: FileName,
     pub mount_point: PathBuf,
-    /// Mounts may share it: each uses a subfolder. Data that could not be committed is kept in `unsaved`.
+    /// Several mounts may share this folder: each uses a subfolder. Data that could not be committed is kept in
+    /// `unsaved`.
     pub cache_dir: PathBuf,
     /// The limit for uncommitted data and cached blocks together.
     pub cache_bytes: u64,
@@ -104,7 +105,8 @@ pub async fn mount(directory: Directory, options: Options) -> Result<Mounted> {
     })?;
     let own = mount_point::topmost(&mount_point)?;
     volume.notices.notifier.get_or_init(|| session.notifier());
-    // Not a task: the runtime would wait for it at exit, and it runs for as long as any process has a file open.
+    // Use a thread, not a task: the session runs for as long as any process has a file open, and the runtime would wait
+    // for it at exit.
     let (end, ended) = oneshot::channel();
     std::thread::Builder::new().name("fuse".to_owned()).spawn(move || end.send(session.run()).ok())?;
     Ok(Mounted { volume, mount_point, own, ended })

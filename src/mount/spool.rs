@@ -1,6 +1,7 @@
 //! Holds the uncommitted bytes of one file at their offsets.
 //!
-//! One short run stays in memory, which spares a small commit the creation and deletion of a file in the cache folder.
+//! One short contiguous run of bytes stays in memory, so that a small commit need not create and delete a file in the
+//! cache folder.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -11,9 +12,9 @@ use crate::cache::Cache;
 
 /// The longest run in memory. Beyond it, sending the bytes costs more than the file does.
 const MAX_RUN: u64 = 64 << 10;
-/// No run grows while the mount has more uncommitted bytes, which bounds the memory of all runs.
+/// Writes go to a file once the mount has this many uncommitted bytes, which bounds the memory of all runs.
 const MAX_DIRTY: u64 = 8 << 20;
-/// No run begins on a cache disk with less free space, because the runs of failed commits are saved there.
+/// Free space that the cache disk needs for a new in-memory run, because the runs of failed commits are saved there.
 const MIN_FREE: u64 = 8 * MAX_DIRTY;
 
 #[derive(Default)]
@@ -22,7 +23,7 @@ pub(crate) struct Spool {
     start: u64,
     /// Empty once there is a file.
     run: Vec<u8>,
-    /// Sparse.
+    /// A sparse file with the bytes at their offsets.
     file: Option<NamedTempFile>,
 }
 
@@ -56,7 +57,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Moves the bytes to a file if they are in memory. After an error they are still there.
+    /// Moves the bytes to a file if they are in memory. After an error they remain in memory.
     pub(crate) fn file(&mut self, cache: &Cache) -> io::Result<&NamedTempFile> {
         match &mut self.file {
             Some(file) => Ok(file),
@@ -79,7 +80,8 @@ impl Spool {
     }
 }
 
-/// Small transfers end in the page cache sooner than the runtime can move its other tasks to another thread.
+/// Runs blocking I/O. Small transfers run inline, because the page cache completes them faster than the runtime can
+/// move its other tasks to another thread.
 fn disk_io<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes <= 256 << 10 { work() } else { tokio::task::block_in_place(work) }
 }

@@ -1,4 +1,4 @@
-//! The only reader of time and randomness for whatever is replicated or signed. A simulation puts its own in place.
+//! The only source of time and randomness for replicated or signed data. The simulator substitutes its own.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,25 +7,24 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 pub use crate::host::Clock;
 
-/// By how many milliseconds a machine's clock may be off before it is said. Eyeballed: without NTP a clock gets there in
-/// weeks.
+/// A clock offset above this many milliseconds is logged. An estimate: without NTP, a clock drifts this far in weeks.
 pub const WRONG_MS: u64 = 30_000;
 
-/// A shared clock, with what is commonly asked of one.
+/// A shared source of local time, the cluster's agreed time, and randomness.
 #[derive(Clone)]
 pub struct SharedClock {
     own: Arc<dyn Clock>,
     agreed: Arc<Agreed>,
 }
 
-/// What the cluster's machines agree on.
+/// The offset between this machine's clock and the time that the cluster's machines agree on.
 #[derive(Default)]
 struct Agreed {
-    /// By how many milliseconds their time is ahead of this machine's clock.
+    /// Milliseconds by which the agreed time is ahead of this machine's clock.
     ahead_ms: AtomicI64,
     /// [`SharedClock::origin_ms`] when `ahead_ms` was measured.
     origin_ms: AtomicI64,
-    /// Somebody has told.
+    /// The offset has been measured at least once.
     told: AtomicBool,
     said: AtomicBool,
 }
@@ -51,13 +50,13 @@ impl SharedClock {
         self.own.wall_ms()
     }
 
-    /// Milliseconds since the Unix epoch by the time that the cluster's machines agree on: for all that passes from one
-    /// machine to another. This machine's own clock where nobody has told yet.
+    /// Unix milliseconds by the time that the cluster's machines agree on. Use it for all times exchanged between
+    /// machines. Falls back to the local clock until the offset is known.
     pub fn agreed_ms(&self) -> u64 {
         self.wall_ms().saturating_add_signed(self.ahead_ms())
     }
 
-    /// The same, and nothing where nobody has told yet.
+    /// As `agreed_ms`, but `None` until the offset is known.
     pub fn told_ms(&self) -> Option<u64> {
         self.agreed.told.load(Ordering::Acquire).then(|| self.agreed_ms())
     }
@@ -81,8 +80,8 @@ impl SharedClock {
         signed(self.wall_ms().into()).saturating_sub(signed(self.monotonic().as_millis()))
     }
 
-    /// Takes what was found out about the agreed time, and from whom. Says so once when this machine's clock is wrong, and
-    /// when it is right again.
+    /// Records the offset to the agreed time, learned from `source`. Logs once when the local clock becomes wrong, and
+    /// once when it is right again.
     pub fn agree(&self, ahead_ms: i64, with: &str) {
         self.agreed.origin_ms.store(self.origin_ms(), Ordering::Relaxed);
         self.agreed.ahead_ms.store(ahead_ms, Ordering::Relaxed);
@@ -103,7 +102,7 @@ impl SharedClock {
         }
     }
 
-    /// Takes the agreed time itself, as somebody has told it a moment ago.
+    /// Records the current agreed time, which `source` has just reported.
     pub fn agreed_is(&self, now_ms: u64, with: &str) {
         let signed = |ms: u64| i64::try_from(ms).unwrap_or(i64::MAX);
         self.agree(signed(now_ms).saturating_sub(signed(self.wall_ms())), with);

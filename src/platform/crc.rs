@@ -12,7 +12,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 /// The checksums of a blob that arrives in pieces of any size.
 #[derive(Clone, Debug)]
 pub struct BlobCrc {
-    /// Of the complete chunks.
+    /// The checksums of the complete chunks.
     chunks: Vec<u32>,
     current: Digest,
 }

@@ -14,7 +14,7 @@ use sha2::Digest as _;
 pub use self::md5::Md5Hasher;
 use ringmaster_types::Sha256;
 
-/// A hash that bytes are still added to.
+/// An incremental SHA-256 computation.
 #[derive(Clone)]
 pub struct Hasher(Context);
 
@@ -27,7 +27,7 @@ impl Hasher {
         self.0.update(bytes.as_ref());
     }
 
-    /// The digest of all that was added.
+    /// Returns the digest of all added bytes.
     pub fn finish(self) -> Sha256 {
         let digest = self.0.finish();
         Sha256(digest.as_ref().try_into().expect("SHA-256 has 32 bytes"))

@@ -1,7 +1,7 @@
-//! Names of this machine's file system: what they lead to, and ways to open them that neither wait nor follow.
+//! Safe access to local paths: file type checks, and opens that avoid blocking or following links.
 //!
-//! A name may lead to a pipe, a device or a socket, whoever has put it there. Opening a pipe waits for its other end, and a
-//! new file under an old name takes the place of a device. So whoever opens a name asks here first.
+//! Any path may be a pipe, a device or a socket. Opening a pipe blocks until its other end is opened, and replacing a
+//! path can remove a device. Use these functions to check a path before using it.
 
 use std::fmt;
 use std::fs::{self, DirBuilder, File, FileType, Metadata, OpenOptions};
@@ -13,7 +13,7 @@ use rustix::fs::{OFlags, Timespec, Timestamps, UTIME_OMIT, futimens};
 
 use crate::shell::quote_path;
 
-/// What a name leads to.
+/// The type of a file system entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     File,
@@ -59,13 +59,13 @@ impl fmt::Display for Kind {
     }
 }
 
-/// Opens a file to read from. Links are followed, but nothing is waited for.
+/// Opens a regular file for reading. Follows links, but never blocks on a pipe or device.
 ///
 /// # Errors
-/// When it cannot be opened; of kind `InvalidInput` when it is something else than a file.
+/// If the file cannot be opened; of kind `InvalidInput` if it is not a regular file.
 pub fn open_file(path: &Path) -> io::Result<File> {
-    // Some devices do things when they are opened, so this asks before; and again of what was opened, since the name may
-    // lead elsewhere by then.
+    // Check before opening, which has side effects on some devices, and again afterwards, because the path may have
+    // changed.
     must_be_file(fs::metadata(path)?.file_type())?;
     let file = File::options().read(true).custom_flags(flags(OFlags::NONBLOCK | OFlags::NOCTTY)).open(path)?;
     must_be_file(file.metadata()?.file_type())?;
@@ -79,7 +79,7 @@ pub fn open_file(path: &Path) -> io::Result<File> {
 /// that; of kind `InvalidData` if it is not text.
 pub fn read_secret(path: &Path) -> io::Result<String> {
     let mut file = open_file(path)?;
-    // Of what was opened: the name may lead elsewhere by now.
+    // Check the open file, because the path may have changed.
     let mode = file.metadata()?.permissions().mode() & 0o777;
     if mode & 0o077 != 0 {
         let path = quote_path(path);
@@ -92,7 +92,7 @@ pub fn read_secret(path: &Path) -> io::Result<String> {
     crate::text::decode(&bytes)
 }
 
-/// Opens a file to be locked or written, or makes it, for its owner alone. A link is not followed.
+/// Opens a file for locking or writing, or creates it with mode 600. Does not follow a link.
 ///
 /// # Errors
 /// As [`open_file`].
@@ -108,10 +108,10 @@ pub fn open_private(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Makes an empty file for its owner alone. Whatever had the name before is removed, and not written through.
+/// Creates an empty file with mode 600. An existing entry is removed first, never written through.
 ///
 /// # Errors
-/// When it cannot be made, or a directory has the name.
+/// If the file cannot be created, or the path is a directory.
 pub fn create_private(path: &Path) -> io::Result<File> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -120,18 +120,18 @@ pub fn create_private(path: &Path) -> io::Result<File> {
     private().create_new(true).open(path)
 }
 
-/// To write with. What is made by it is its owner's alone.
+/// Options for writing that create files with mode 600.
 pub fn private() -> OpenOptions {
     let mut options = File::options();
     options.write(true).mode(0o600);
     options
 }
 
-/// Makes a folder, and those above it that are lacking, with this mode and the umask. Their names are on the disk when this
-/// returns, where the file system can do that.
+/// Creates a folder and its missing parents with `mode`, subject to the umask. Syncs their names if the file system
+/// supports it.
 ///
 /// # Errors
-/// When one cannot be made, or cannot be synced.
+/// If a folder cannot be created or synced.
 pub fn make_folders(path: &Path, mode: u32) -> io::Result<()> {
     let lacking: Vec<&Path> =
         path.ancestors().take_while(|folder| !folder.as_os_str().is_empty() && !folder.exists()).collect();
@@ -139,10 +139,10 @@ pub fn make_folders(path: &Path, mode: u32) -> io::Result<()> {
     lacking.into_iter().try_for_each(|folder| sync_folder(folder_of(folder)))
 }
 
-/// Takes from a folder what its group and others may do with it, and so all that is below it from them.
+/// Removes a folder's group and other permissions, which also protects everything below it.
 ///
 /// # Errors
-/// When it is not there; when it is somebody else's, with what to do.
+/// If the folder is missing or belongs to another user; the latter error says what to do.
 pub fn close_folder(path: &Path) -> io::Result<()> {
     let mode = fs::metadata(path)?.permissions().mode() & 0o7777;
     if mode & 0o077 == 0 {
@@ -160,17 +160,17 @@ pub fn close_folder(path: &Path) -> io::Result<()> {
     })
 }
 
-/// When a file was changed, in milliseconds since 1970; nothing before that.
+/// A file's modification time in Unix milliseconds; `None` before 1970.
 pub fn modified_ms(found: &Metadata) -> Option<u64> {
     let seconds = u64::try_from(found.mtime()).ok()?;
     let thousandths = u64::try_from(found.mtime_nsec() / 1_000_000).ok()?;
     seconds.checked_mul(1000)?.checked_add(thousandths)
 }
 
-/// Gives an open file that time.
+/// Sets an open file's modification time, in Unix milliseconds.
 ///
 /// # Errors
-/// When it is somebody else's.
+/// If another user owns the file.
 pub fn set_modified_ms(file: &File, at_ms: u64) -> io::Result<()> {
     let last_modification = Timespec {
         tv_sec: i64::try_from(at_ms / 1000).unwrap_or(i64::MAX),
@@ -180,7 +180,7 @@ pub fn set_modified_ms(file: &File, at_ms: u64) -> io::Result<()> {
     Ok(futimens(file, &Timestamps { last_access, last_modification })?)
 }
 
-/// Where a name is.
+/// The parent folder of a path; `.` if it has none.
 pub fn folder_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -188,20 +188,20 @@ pub fn folder_of(path: &Path) -> &Path {
     }
 }
 
-/// Makes the names in a folder durable, where its file system can do that.
+/// Syncs a folder's entries, if its file system supports that.
 ///
 /// # Errors
 /// When the disk fails.
 pub fn sync_folder(folder: &Path) -> io::Result<()> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
-    // Whoever may write names into a folder need not be allowed to read them.
+    // A user who may write to a folder may lack the read permission needed to open it.
     match File::open(folder).and_then(|folder| folder.sync_all()) {
         Err(error) if !matches!(error.kind(), InvalidInput | PermissionDenied | Unsupported) => Err(error),
         _ => Ok(()),
     }
 }
 
-/// As the options of an opening have them.
+/// Converts flags for `OpenOptionsExt::custom_flags`.
 pub fn flags(flags: OFlags) -> i32 {
     flags.bits().cast_signed()
 }

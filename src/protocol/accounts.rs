@@ -1,4 +1,4 @@
-//! The JSON of the calls by which accounts are kept. Unknown fields are refused.
+//! The JSON of the account endpoints. Unknown fields of requests are refused.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use super::api::FileName;
 pub struct Signup {
     pub username: String,
     pub password: String,
-    /// Makes the first account of a cluster, and no other.
+    /// Creates the first account of a cluster, and no other.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup_code: Option<String>,
-    /// An invitation of an admin: it is used up.
+    /// A single-use invitation from an admin.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invite: Option<String>,
 }
@@ -27,13 +27,13 @@ pub struct LogIn {
     pub username: String,
     /// The password, or a one-time code of an admin.
     pub password: String,
-    /// The password from now on, where the other one is a one-time code.
+    /// The password to set, if `password` is a one-time code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_password: Option<String>,
 }
 
-/// `POST /oidc/login` and `POST /oidc/link`: a program sends a token of the issuer's; a browser that comes back from the
-/// issuer has a cookie.
+/// `POST /oidc/login` and `POST /oidc/link`. A program sends a token from the identity provider; a browser that returns
+/// from the provider has a cookie instead.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IssuerToken {
@@ -41,24 +41,24 @@ pub struct IssuerToken {
     pub token: Option<String>,
 }
 
-/// `GET /oidc/identity`: by what the caller can log in.
+/// `GET /oidc/identity`: the caller's login methods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaysIn {
     /// Whether there is a password.
     pub password: bool,
-    /// The issuer that lets the caller in; null for none.
+    /// The identity provider that the account is linked to; null for none.
     pub issuer: Option<String>,
-    /// As whom the issuer knows the caller.
+    /// The caller's subject at that provider.
     pub subject: Option<String>,
 }
 
-/// Who may make an account, the first one aside.
+/// Who may sign up after the first account.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SignupMode {
     #[default]
     Open,
-    /// Whoever has an invitation of an admin.
+    /// Only holders of an admin's invitation.
     Invite,
     /// Nobody.
     Closed,
@@ -68,12 +68,12 @@ pub enum SignupMode {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MakeInvite {
-    /// 60,000 to 30 days; a week where it is not given.
+    /// One minute to 30 days; a week by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
 }
 
-/// An invitation, at the only time that it is shown.
+/// A new invitation. Its code is shown only in this response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MadeInvite {
     pub invite: String,
@@ -81,7 +81,7 @@ pub struct MadeInvite {
     pub expires_at: String,
 }
 
-/// One that stands.
+/// An unused invitation that has not expired.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InviteInfo {
     /// SHA-256 of the invitation.
@@ -91,20 +91,21 @@ pub struct InviteInfo {
     pub expires_at: String,
 }
 
-/// Those that end first come first.
+/// Sorted by expiry time, earliest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Invites {
     pub invites: Vec<InviteInfo>,
 }
 
-/// `POST /admin/invites/revoke`. Answered by 204.
+/// `POST /admin/invites/revoke`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RevokeInvite {
     pub invite_id: String,
 }
 
-/// `POST /admin-reset`, with the cluster secret: makes an account an admin's under a new password. Answered by the account.
+/// `POST /admin-reset`, with the cluster secret: gives an account the admin role and a new password. The response is
+/// the account.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AdminReset {
@@ -112,7 +113,7 @@ pub struct AdminReset {
     pub password: String,
 }
 
-/// `POST /password`. Answered by 204; all other sessions of the user end.
+/// `POST /password`: also ends the user's other sessions. The response is 204.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ChangePassword {
@@ -120,23 +121,23 @@ pub struct ChangePassword {
     pub new_password: String,
 }
 
-/// `GET /account`: who calls.
+/// `GET /account`: the caller's account.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallerInfo {
     pub user_id: u64,
     pub username: String,
     pub admin: bool,
-    /// What strangers share with the caller waits for an answer.
+    /// Shares from users without a common group stay pending until the caller accepts them.
     pub asks_first: bool,
     /// When the session ends.
     pub expires_at: String,
 }
 
-/// `POST /account`. Answered by 204.
+/// `POST /account`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetAccount {
-    /// Whether what strangers share, with whom the caller is in no group, waits until it is accepted.
+    /// Whether shares from users without a common group stay pending until the caller accepts them.
     pub asks_first: bool,
 }
 
@@ -145,30 +146,30 @@ pub struct SetAccount {
 pub struct SessionInfo {
     pub session_id: String,
     pub created_at: String,
-    /// When it was used last, to the hour.
+    /// The time of last use, accurate to an hour.
     pub seen_at: String,
     pub expires_at: String,
-    /// The address that it was opened from.
+    /// The client's address at login.
     pub from: String,
-    /// What the client called itself that opened it.
+    /// The client's user agent at login.
     pub agent: String,
-    /// It is the one that asks.
+    /// This request was made with this session.
     pub current: bool,
 }
 
-/// Those that were used last come first.
+/// The most recently used first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sessions {
     pub sessions: Vec<SessionInfo>,
 }
 
-/// `POST /sessions/end`: one of the three. Answered by 204.
+/// `POST /sessions/end`, with one of the three fields. The response is 204.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct EndSessions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_id: Option<String>,
-    /// All but the one that asks.
+    /// Ends all sessions except the current one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub others: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -182,14 +183,14 @@ pub struct AddUser {
     pub username: String,
 }
 
-/// `POST /admin/users/reset`: the password is void from then on, and all sessions are.
+/// `POST /admin/users/reset`: invalidates the user's password and all sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ResetUser {
     pub username: String,
 }
 
-/// By which a user sets a password, at the only time that it is shown.
+/// A one-time code with which a user sets a password. It is shown only in this response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UserCode {
     pub username: String,
@@ -198,57 +199,58 @@ pub struct UserCode {
     pub expires_at: String,
 }
 
-/// `POST /admin/users/set`. What is not given stays as it is. Answered by the user.
+/// `POST /admin/users/set`. Omitted fields stay unchanged. The response describes the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetUser {
     pub username: String,
-    /// No session of the user holds, and none is opened.
+    /// A disabled user's sessions are invalid, and logins are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<bool>,
 }
 
-/// `POST /admin/users/remove`. Answered by the user, who is listed until everything is handed over.
+/// `POST /admin/users/remove`. The response describes the user, who stays listed until all files are transferred.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveUser {
     pub username: String,
-    /// Who gets the files, in a directory of that user's name. Where nobody is named they are in the admin's trash.
+    /// The user who receives the files, in a directory named after the removed user. By default they go to the admin's
+    /// trash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heir: Option<String>,
 }
 
-/// `POST /shares/leave`: gives up what somebody shared with the caller. Answered by 204.
+/// `POST /shares/leave`: gives up a share that the caller has received. The response is 204.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LeaveShare {
     #[serde(flatten)]
     pub file: FileName,
-    /// Gives up for a group, which the caller manages, what somebody shared with it.
+    /// Gives up the share of this group instead. The caller must manage the group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
 }
 
-/// One change that the audit tells of.
+/// One record of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditEntry {
     pub number: u64,
     pub at: String,
     /// A username; null for an operator with the cluster secret.
     pub by: Option<String>,
-    /// What was done, by a word that never changes its meaning.
+    /// The stable name of the action.
     pub what: String,
-    /// What it was done to: a username, a path, an id.
+    /// The target of the action: a username, a path or an id.
     pub on: String,
     pub detail: String,
     /// The address that the request came from.
     pub from: String,
-    /// SHA-256 of the row, which the next row has in it.
+    /// SHA-256 of the row. The next row contains it.
     pub hash: String,
 }
 
-/// The oldest first.
+/// A page of the audit log, oldest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Audit {
     pub entries: Vec<AuditEntry>,
@@ -256,7 +258,7 @@ pub struct Audit {
     pub next: Option<u64>,
 }
 
-/// The whole response of `GET /admin/audit`: [`Audit`] and the paths of the files that its entries name by id.
+/// The whole response of `GET /admin/audit`: a page of entries, and the paths of the files that they name by id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct AuditReport {

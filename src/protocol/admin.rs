@@ -8,20 +8,20 @@ use super::api::{FileAtRisk, Ring};
 use super::join::SignedToken;
 use ringmaster_types::ServerUuid;
 
-/// What the whole cluster goes by. `GET /admin/policy`, and the answer to a change.
+/// The cluster-wide settings: the response of `GET` and `POST /admin/policy`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// How many copies a file has, 1 to 5.
     pub copies: u32,
     /// How long a dropped copy stays on its disk.
     pub garbage_linger_ms: u64,
-    /// How old bytes that no file names must be before they count as left over.
+    /// How old an unreferenced blob must be before it counts as an orphan.
     pub garbage_grace_ms: u64,
-    /// For how long the outcome of an operation is remembered.
+    /// The lifetime of an idempotency record.
     pub operation_ttl_ms: u64,
-    /// For how long a login holds.
+    /// The lifetime of a session.
     pub session_ttl_ms: u64,
-    /// The oldest receipt of a file server that a write may name.
+    /// The maximum age of a file server's receipt in a commit.
     pub receipt_ttl_ms: u64,
     /// By how many percent of the mean the fullest server's count of primaries may exceed the emptiest's before files
     /// are moved; 0 for never.
@@ -29,42 +29,42 @@ pub struct Policy {
     /// How many older versions of a file an update keeps; 0 for none.
     #[serde(default)]
     pub versions_keep: u32,
-    /// For how long they are kept; 0 for not at all.
+    /// How long old versions are retained; 0 disables them.
     #[serde(default)]
     pub versions_ms: u64,
-    /// For how long what was deleted can be had back; 0 for not at all.
+    /// How long deleted entries stay in the trash; 0 disables the trash.
     #[serde(default)]
     pub trash_ms: u64,
-    /// How many bytes a user may have who has no bounds of the user's own; 0 for any number.
+    /// The default quota of a user in bytes; 0 means unlimited.
     #[serde(default)]
     pub quota_bytes: u64,
-    /// How many files such a user may have; 0 for any number.
+    /// The default quota of a user in files; 0 means unlimited.
     #[serde(default)]
     pub quota_files: u64,
-    /// The largest extent, 4 MiB to 1 GiB: what is larger is stored in several.
+    /// The maximum size of an extent, 4 MiB to 1 GiB.
     #[serde(default)]
     pub extent_bytes: u64,
-    /// The least size of a part that is not the last one of its upload.
+    /// The minimum size of every part except an upload's last.
     #[serde(default)]
     pub part_min_bytes: u64,
-    /// Who may make an account, the first one aside.
+    /// Who may sign up after the first account.
     #[serde(default)]
     pub signup_mode: SignupMode,
-    /// For how long the audit keeps its rows.
+    /// How long audit rows are retained.
     #[serde(default)]
     pub audit_ms: u64,
-    /// How many bytes of rows it keeps.
+    /// The maximum size of the audit log.
     #[serde(default)]
     pub audit_bytes: u64,
-    /// Whether it has a row for every change of every file.
+    /// Whether every change of a file is audited.
     #[serde(default)]
     pub audit_files: bool,
-    /// Why files cannot have so many copies now, and what to do.
+    /// Why files cannot have `copies` copies now, and what to do.
     #[serde(default)]
     pub held_up: Option<String>,
 }
 
-/// `POST /admin/policy`: what is not given stays as it is.
+/// `POST /admin/policy`. Omitted fields stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PolicyChange {
@@ -106,7 +106,7 @@ pub struct PolicyChange {
     pub audit_files: Option<bool>,
 }
 
-/// The whole response of `/admin/policy`: [`Policy`] and the values that were added after it.
+/// The whole response of `/admin/policy`: `PolicyResponse` and the values that were added after it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FullPolicy {
@@ -116,7 +116,7 @@ pub struct FullPolicy {
     /// effect of `copies`.
     #[serde(default = "one")]
     pub min_copies: u32,
-    /// How long a copy that no file names is kept after it was found.
+    /// How long an orphan is kept after it was found.
     #[serde(default)]
     pub garbage_quarantine_ms: u64,
 }
@@ -162,7 +162,7 @@ impl RingReport {
     }
 }
 
-/// [`Ring`] and the machines of its file servers.
+/// The ring and the machines of its file servers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RingStatus {
@@ -177,7 +177,8 @@ pub struct RingStatus {
     /// Sentences for the operator: writes are refused for lack of machines, or copies have to share one.
     #[serde(default)]
     pub warnings: Vec<String>,
-    /// Data directories by server id, in decimal. Only for admins, and of servers that the node has heard since its start.
+    /// Data directories by server id, in decimal. Only for admins, and only for servers that have reported to the node
+    /// since its start.
     #[serde(default)]
     pub paths: std::collections::BTreeMap<String, String>,
 }
@@ -202,8 +203,7 @@ impl Machine {
     }
 }
 
-/// `POST /admin/drain`: takes a server out of the ring to be emptied, or back into it. Answered by the server as
-/// `/ring` shows it.
+/// `POST /admin/drain`: starts or cancels the drain of a file server. The response describes the server, as in `/ring`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Drain {
@@ -212,32 +212,32 @@ pub struct Drain {
     pub cancel: bool,
 }
 
-/// `POST /admin/restart`: announces that a file server is restarted now. Until it is back, for `within_ms` at the most, its copies
-/// are not made elsewhere, and then they count again as they are. Answered by the server as `/ring` shows it.
+/// `POST /admin/restart`: announces the restart of a file server. Repair of its copies is postponed for up to
+/// `within_ms`, and they are valid again when it returns. The response describes the server, as in `/ring`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Restart {
     pub server_id: u64,
-    /// Ten minutes where it is not given, a day at the most; 0 takes the announcement back.
+    /// Ten minutes by default, at most a day; 0 cancels the announcement.
     #[serde(default = "Restart::usual")]
     pub within_ms: u64,
 }
 
 impl Restart {
-    /// Long enough for a machine to restart.
+    /// The default of `within_ms`: long enough for a machine to restart.
     pub const fn usual() -> u64 {
         10 * 60 * 1000
     }
 }
 
-/// `POST /admin/remove`: forgets a server on which nothing is left. Answered by 204.
+/// `POST /admin/remove`: removes an empty file server. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Remove {
     pub server_id: u64,
 }
 
-/// `POST /admin/rebalance`: begins to level the servers out, or stops that. Answered by 204.
+/// `POST /admin/rebalance`: starts or stops rebalancing. The response is 204.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rebalance {
@@ -245,37 +245,37 @@ pub struct Rebalance {
     pub stop: bool,
 }
 
-/// `POST /admin/backup/hold`: no garbage goes until `ttl_ms` have passed. Answered by 204.
+/// `POST /admin/backup/hold`: suspends the deletion of garbage for `ttl_ms`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hold {
-    /// 32 hexadecimal digits, made by whoever asks.
+    /// 32 hexadecimal digits, chosen by the client.
     pub hold_id: String,
     pub ttl_ms: u64,
-    /// It is to stand already: refused with `not_found` where it has ended.
+    /// Extends an existing hold. Fails with `not_found` if it has ended.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub renew: bool,
 }
 
-/// `POST /admin/backup/release`: ends a hold, or one that has ended. Answered by 204.
+/// `POST /admin/backup/release`: ends a hold. The response is 204, even if it has already ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Release {
     pub hold_id: String,
 }
 
-/// The query of `GET /admin/backup/blob`, which answers with the bytes of a blob that a backup's index names.
+/// The query of `GET /admin/backup/blob`, which returns a blob that a backup's index references.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlobOfBackup {
     /// 32 hexadecimal digits.
     pub blob_id: String,
     pub size: u64,
-    /// The first byte that is wanted: how many came before a stream broke off.
+    /// The first byte to send, for resuming an interrupted download.
     #[serde(default)]
     pub offset: u64,
 }
 
-/// `POST /admin/scrub`: has one server, or all that are up, read and check everything that they hold.
+/// `POST /admin/scrub`: starts a scrub on one file server, or on all that are up.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scrub {
@@ -285,9 +285,9 @@ pub struct Scrub {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scrubbing {
-    /// Servers that are at it.
+    /// The servers that are scrubbing.
     pub started: Vec<u64>,
-    /// Servers that are up and could not be asked.
+    /// The servers that are up, but to which the request failed.
     #[serde(default)]
     pub failed: Vec<ScrubFailure>,
 }
@@ -301,74 +301,74 @@ pub struct ScrubFailure {
 /// The query of `GET /admin/ring-plan`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RingPlanQuery {
-    /// Numbers of file servers, separated by commas.
+    /// File server ids, separated by commas.
     pub without: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
 }
 
-/// What would become of files if some file servers were gone: of some thousand copies on them. The numbers of all pages are to
-/// be added up.
+/// The effect of losing some file servers. Each page covers a few thousand of their copies, and the client adds up the
+/// pages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RingPlan {
-    /// Extents of files that nobody could read, and their bytes.
+    /// The extents that would be unreadable, and their size.
     pub unreadable: u64,
     pub unreadable_bytes: u64,
-    /// Copies that would be made on the others, and their bytes.
+    /// The copies that would be created on the remaining servers, and their size.
     pub copies: u64,
     pub bytes: u64,
-    /// Bytes that the others can take; nothing where one of them has not told lately. The same on each page.
+    /// The free bytes of the remaining servers; null if one has not reported recently. The same on each page.
     pub room: Option<u64>,
-    /// Some of the files that could not be read.
+    /// A sample of the files that would be unreadable.
     pub files: Vec<FileAtRisk>,
     pub next_cursor: Option<String>,
 }
 
-/// `POST /admin/members`, and `POST /members` by an operator: takes a directory node in. Answered with how far it is: 202 while it is not done, and 200 when
-/// it is. Sent again, it goes on and answers anew.
+/// `POST /admin/members`, or an operator's `POST /members`: adds a directory node. The response reports the progress,
+/// with status 202 until it is done and then 200. Repeating the request continues the change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AddMember {
     pub node_id: u64,
-    /// Where users and file servers reach it.
+    /// The node's URL for users and file servers.
     pub url: String,
-    /// Where the other directory nodes reach it.
+    /// The node's address for other directory nodes.
     pub peer: String,
 }
 
-/// `GET /members`: what a machine has to know to take part in the directory.
+/// `GET /members`: the information that a new directory node needs to join.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
     /// An id that no directory node ever had.
     pub free_id: u64,
-    /// Those that are there.
+    /// The current members.
     pub members: Vec<AddMember>,
 }
 
-/// `POST /admin/members/address`: where a directory node that has moved is from now on. It must be up there, and its own
-/// configuration must say the same. Answered as [`AddMember`].
+/// `POST /admin/members/address`: sets the new addresses of a directory node. The node must be running at them, and its
+/// configuration must match. The response is as for `POST /admin/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetAddress {
     pub node_id: u64,
-    /// Where users and file servers reach it.
+    /// The node's URL for users and file servers.
     pub url: String,
-    /// Where the other directory nodes reach it.
+    /// The node's address for other directory nodes.
     pub peer: String,
 }
 
-/// `POST /admin/members/remove`: lets a directory node go for good. Answered as `POST /admin/members`.
+/// `POST /admin/members/remove`: permanently removes a directory node. The response is as for `POST /admin/members`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveMember {
     pub node_id: u64,
-    /// Also where fewer than a majority of the others are reachable.
+    /// Proceeds even if no quorum of the remaining nodes is reachable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
 
-/// `POST /admin/transfer`: another node is to lead; the most caught-up one where none is named. Answered as
-/// `POST /admin/members`, by the new leader's number.
+/// `POST /admin/transfer`: transfers leadership, by default to the most up-to-date node. The response is as for
+/// `POST /admin/members`, with the new leader's id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Transfer {
@@ -400,7 +400,7 @@ impl ReplicaCheck {
     }
 }
 
-/// One directory node's part of a [`ReplicaCheck`].
+/// One directory node's result in a replica check.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct NodeCheck {
@@ -415,7 +415,7 @@ pub struct NodeCheck {
     pub rows: Option<u64>,
 }
 
-/// How far a change of the directory nodes is.
+/// The progress of a membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberProgress {
     pub node_id: u64,
@@ -424,7 +424,7 @@ pub struct MemberProgress {
     /// Log entries that the new node lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
-    /// Bytes of a snapshot that it has, of those in `snapshot_bytes`.
+    /// The bytes of a snapshot that the node has received, out of `snapshot_bytes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub snapshot_sent: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -441,11 +441,11 @@ pub enum MemberStage {
     Removing,
     Removed,
     Moving,
-    /// Done.
+    /// The address change is complete.
     Moved,
     HandingOver,
     Leads,
-    /// The cluster begins to use the next schema: no change of members, but it runs in their place.
+    /// The cluster is upgrading to the next schema. This changes no member, but runs in place of a membership change.
     Rising,
 }
 
@@ -453,17 +453,17 @@ pub enum MemberStage {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JoinTokenAsked {
-    /// How long the token is to hold: a second to 30 days, an hour where it is not given.
+    /// The token's lifetime: one second to 30 days, an hour by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// The file server that is to have a new key, because it has lost its own.
+    /// The file server whose lost key is to be replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replace: Option<ServerUuid>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinTokenMade {
-    /// Whoever has it can add one file server.
+    /// Allows its holder to add one file server.
     pub token: SignedToken,
     /// RFC 3339.
     pub expires_at: String,

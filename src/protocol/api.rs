@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 
 use ringmaster_types::WallTime;
 
-/// The request header that names an operation.
+/// The request header that carries an idempotency key.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 /// The request header that carries a lock token.
 pub const LOCK_TOKEN: &str = "lock-token";
 /// The request header that asks one request to be redirected or forwarded: `redirect` or `forward`.
 pub const ROUTING: &str = "ringmaster-routing";
-/// The request header that says when a file was changed where it comes from, in seconds since 1970 with a fraction or
-/// without. It is ownCloud's, which other clients send as well.
+/// The request header with a file's modification time at its source, in seconds since 1970 with an optional fraction.
+/// ownCloud defined it, and other clients send it too.
 pub const MTIME: &str = "x-oc-mtime";
 /// The response header that names the request in logs.
 pub const REQUEST_ID: &str = "x-request-id";
@@ -77,18 +77,18 @@ pub struct LockInfo {
     pub owner: String,
     pub fence: u64,
     pub expires_at: String,
-    /// Of a directory.
+    /// Present only for a directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<LockDepth>,
 }
 
-/// How far down the lock of a directory holds.
+/// The depth of a directory lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LockDepth {
-    /// For the names in it and its properties.
+    /// Covers the directory's list of names and its properties.
     #[serde(rename = "0")]
     Zero,
-    /// For all that is below it as well.
+    /// Also covers the whole subtree.
     #[serde(rename = "infinity")]
     Infinity,
 }
@@ -108,7 +108,7 @@ pub struct Stat {
     pub content_type: Option<String>,
     pub created_at: String,
     pub modified_at: String,
-    /// When the file was changed where it comes from, as its client has said.
+    /// The modification time that the client supplied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mtime: Option<String>,
     /// Left out of listings.
@@ -139,7 +139,7 @@ pub struct Move {
     pub owner: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_token: Option<String>,
-    /// The owner of the tree may move what others have locked.
+    /// Lets the owner of the tree move entries that others have locked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub break_locks: bool,
 }
@@ -150,10 +150,10 @@ pub struct Delete {
     pub file: FileName,
     #[serde(default)]
     pub recursive: bool,
-    /// Past the trash: nothing brings it back.
+    /// Bypasses the trash, so the entry cannot be restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub permanently: bool,
-    /// The owner of the tree may delete what others have locked.
+    /// Lets the owner of the tree delete entries that others have locked.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub break_locks: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -164,17 +164,17 @@ pub struct Delete {
 pub struct Lock {
     #[serde(flatten)]
     pub file: FileName,
-    /// 1,000 to 3,600,000; 60,000 where it is not given.
+    /// 1,000 to 3,600,000; 60,000 by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// Of a directory; all that is below it where it is not given.
+    /// Applies only to a directory; `infinity` by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub depth: Option<LockDepth>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Renew {
-    /// Or in the `Lock-Token` header.
+    /// May be sent in the `Lock-Token` header instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_token: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -183,7 +183,7 @@ pub struct Renew {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Unlock {
-    /// Or in the `Lock-Token` header.
+    /// May be sent in the `Lock-Token` header instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock_token: Option<String>,
 }
@@ -222,7 +222,7 @@ pub enum AccessMode {
     Write,
 }
 
-/// `POST /access`: may this user do this with this file now? Asked by file servers and the lock service.
+/// `POST /access`: checks whether a user may read or write a file now. Sent by file servers and the lock service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessRequest {
@@ -238,7 +238,7 @@ pub struct AccessAnswer {
     pub allowed: bool,
     pub reason: String,
     pub version: Option<u64>,
-    /// The fence of the last lock on the file, 0 where there never was one.
+    /// The fence of the last lock on the file; 0 if it was never locked.
     pub fence: u64,
 }
 
@@ -250,15 +250,15 @@ pub enum NodeRole {
     Learner,
 }
 
-/// What is left on a node's disk, beside what is to stay free.
+/// The free space on a node's disk, relative to its reserve.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeRoom {
     #[default]
     Ample,
-    /// Less than twice its floor.
+    /// Less than twice the reserve.
     Low,
-    /// Less than its floor.
+    /// Less than the reserve.
     Full,
 }
 
@@ -269,12 +269,12 @@ pub struct NodeInfo {
     pub url: String,
     pub peer: String,
     pub reachable: bool,
-    /// When it last answered the node that was asked. Only while it is not reachable, and it answered before.
+    /// When the responding node last reached this node. Present only if it is unreachable now and was reached before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_seen: Option<String>,
     pub last_log_index: Option<u64>,
     pub applied_index: Option<u64>,
-    /// Entries that are committed and that it has not applied.
+    /// The number of committed entries that the node has not applied.
     #[serde(default)]
     pub lag: Option<u64>,
     /// The last entry that its newest snapshot covers.
@@ -285,8 +285,7 @@ pub struct NodeInfo {
     pub disk_free: Option<u64>,
     #[serde(default)]
     pub room: NodeRoom,
-    /// Milliseconds that its disk took of late to sync the log: the median of the last seconds. Null where it had
-    /// nothing to sync.
+    /// The median time of the node's log syncs in the last few seconds; null if there were none.
     #[serde(default)]
     pub sync_ms: Option<u64>,
     /// By how many milliseconds its clock is ahead of the time that the nodes agree on.
@@ -294,7 +293,7 @@ pub struct NodeInfo {
     pub clock_off_ms: Option<i64>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub version: String,
-    /// Why it does not take part and never will as it is, such as a disk that went back in time; and what to do.
+    /// An error that excludes the node until an operator acts, such as a rolled-back disk, and what to do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trouble: Option<String>,
 }
@@ -303,42 +302,42 @@ pub struct NodeInfo {
 pub struct Cluster {
     pub cluster_id: String,
     pub name: String,
-    /// The node that answers.
+    /// The responding node.
     pub node_id: u64,
     pub leader_id: Option<u64>,
     pub term: u64,
-    /// Which forms of stored data the cluster uses. It rises by itself once all directory nodes run a release that knows
-    /// the next. A node of a release from before says nothing of it.
+    /// The version of the index format. It rises automatically once all directory nodes support the next one. Earlier
+    /// releases omit it.
     #[serde(default = "first_schema")]
     pub schema: u64,
-    /// The disks of most voters are below their floors: only what frees room is taken.
+    /// Most voters have less free space than their reserve, so only commands that free space are accepted.
     #[serde(default)]
     pub directory_full: bool,
     pub nodes: Vec<NodeInfo>,
-    /// The cluster secret is being changed, or somebody has begun that by hand.
+    /// Present during a rotation of the cluster secret, including one that was started manually.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_change: Option<SecretChange>,
 }
 
-/// How far a change of the cluster secret is.
+/// The progress of a rotation of the cluster secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretChange {
-    /// The directory nodes do it, by themselves.
+    /// The directory nodes are performing the rotation automatically.
     pub under_way: bool,
-    /// What the keys are called that the answering node believes, the one in use first.
+    /// The ids of the keys that the responding node trusts, the active one first.
     pub keys: Vec<String>,
-    /// Who does not go by the same keys yet, and why.
+    /// The members that do not use the same keys yet, and why.
     pub waits_for: Vec<String>,
 }
 
-/// A time as answers show it: RFC 3339 in UTC, to the millisecond.
+/// Formats a time for responses: RFC 3339 in UTC, to the millisecond.
 pub fn time(at: WallTime) -> String {
     let millis = i64::try_from(at.0).unwrap_or(i64::MAX);
     let stamp = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
     format!("{stamp:.3}")
 }
 
-/// A time as RFC 3339 has it, in whatever zone. Nothing where it is none, or before 1970.
+/// Parses an RFC 3339 time in any zone. `None` if it is malformed or before 1970.
 pub fn parse_time(text: &str) -> Option<WallTime> {
     let stamp: jiff::Timestamp = text.trim().parse().ok()?;
     u64::try_from(stamp.as_millisecond()).ok().map(WallTime)
@@ -370,36 +369,36 @@ pub struct ServerInfo {
     pub capacity: u64,
     pub zone: String,
     pub down_since: Option<String>,
-    /// For how long yet its copies are waited for, in milliseconds, and none is made elsewhere.
+    /// How much longer the cluster waits for the server before it repairs its copies, in milliseconds.
     #[serde(default)]
     pub awaited_ms: Option<u64>,
     /// Copies from before its last return, still to be verified.
     #[serde(default)]
     pub stale: u64,
-    /// It is to be emptied.
+    /// A drain has been requested.
     #[serde(default)]
     pub leaving: bool,
-    /// It is to be emptied, and is: no file has a copy on it, and it may be switched off.
+    /// The drain is complete: the server holds no file's copy, and may be switched off.
     #[serde(default)]
     pub drained: bool,
-    /// Copies on it that have to be made elsewhere, since it is down or is to be emptied.
+    /// Copies that must be recreated elsewhere, because the server is down or draining.
     #[serde(default)]
     pub moving: u64,
     /// Why these copies cannot be made elsewhere now, and what to do.
     #[serde(default)]
     pub held_up: Option<String>,
-    /// How far it is with checking everything, where an admin has asked for it.
+    /// The progress of a scrub that an admin has requested.
     #[serde(default)]
     pub checking: Option<Checking>,
-    /// It takes no new files: too little of its room is left, or its disk takes no writes.
+    /// The server takes no new files, because it has too little free space or its disk refuses writes.
     #[serde(default)]
     pub full: bool,
-    /// Why its disk takes no writes, where it takes none.
+    /// Why the disk refuses writes, if it does.
     #[serde(default)]
     pub cannot_write: Option<String>,
 }
 
-/// How far a file server is with reading and checking everything that it holds.
+/// The progress of a scrub: `copies` out of `of` have been verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checking {
     pub copies: u64,
@@ -421,27 +420,27 @@ pub struct Replication {
     pub pending: u64,
     pub in_flight: u64,
     pub bytes_per_second: u64,
-    /// Null while nothing moves.
+    /// Null while nothing is being copied.
     pub seconds_left: Option<u64>,
     pub oldest_age_ms: Option<u64>,
     pub last_run_at: Option<String>,
-    /// How many of the files that lack redundancy have 0, 1, 2… copies that count.
+    /// How many of the files that lack redundancy have 0, 1, 2… valid copies.
     pub by_copies: Vec<u64>,
     pub servers_down: u64,
     /// Copies on servers that returned, which have to be verified before they count again.
     pub to_verify: u64,
-    /// Copies on servers that are being emptied.
+    /// Copies on draining servers.
     pub to_move: u64,
     pub sweeps: Vec<SweepInfo>,
-    /// Copies that are to be deleted, or were lately; 10,000 stands for that many or more.
+    /// Copies that await deletion or were deleted recently, counted up to 10,000.
     pub garbage: u64,
     /// Copies of deleted files that are still on the disks, by server.
     pub to_delete: Vec<ToDelete>,
-    /// When the last hold of a running backup ends by itself; null where none runs.
+    /// When the last hold of a running backup expires; null if no backup is running.
     pub backup_until: Option<String>,
-    /// Some of the files with the fewest copies that count.
+    /// A sample of the files with the fewest valid copies.
     pub at_risk: Vec<FileAtRisk>,
-    /// Why what is owed cannot be done now, and what to do.
+    /// Why the pending repairs are blocked, and what to do.
     #[serde(default)]
     pub held_up: Option<String>,
 }
@@ -451,28 +450,28 @@ pub struct Replication {
 pub struct ToDelete {
     pub server_id: u64,
     pub copies: u64,
-    /// About how many bytes they take; null where the server has not told how many it holds.
+    /// Their estimated size; null if the server has not reported its usage.
     pub bytes: Option<u64>,
-    /// When the first and the last of them may go, at the earliest.
+    /// The earliest times at which the first and the last copy may be deleted.
     pub first_at: String,
     pub last_at: String,
-    /// A backup keeps them: until it is done, or this time at the latest.
+    /// If a backup holds the copies, the latest time at which that hold ends.
     pub held_until: Option<String>,
 }
 
-/// A walk over all files.
+/// A background scan of all files.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct SweepInfo {
     pub kind: SweepName,
     pub state: SweepState,
-    /// Files with ids up to this one were looked at.
+    /// The last position that was examined.
     pub through: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SweepName {
-    /// After a change of how many copies there are to be.
+    /// Follows a change of the policy's `copies`.
     Copies,
     Balance,
 }
@@ -481,14 +480,14 @@ pub enum SweepName {
 #[serde(rename_all = "lowercase")]
 pub enum SweepState {
     Running,
-    /// It was stopped, or can do no more before a server joins.
+    /// The sweep was stopped, or cannot progress until a server joins.
     Resting,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileAtRisk {
     pub file_id: u64,
-    /// Copies that count.
+    /// The number of valid copies.
     pub copies: u64,
     /// Owner and path are null where the caller may not read the file.
     pub owner: Option<String>,

@@ -1,10 +1,10 @@
-//! Small copies that go to a file server in one call, `POST /blobs`.
+//! The wire format of batched blob calls. Small copies are sent to a file server together, by `POST /blobs`:
 //!
 //! ```text
 //! blob_id 16 | copy_id 16 | length 4 | the bytes     and so on to the end
 //! ```
 //!
-//! Small parts of blobs are read in the same way, by `POST /blobs/read`:
+//! Small ranges (*parts*) of blobs are read by `POST /blobs/read`:
 //!
 //! ```text
 //! blob_id 16 | start 8 | end 8                       and so on to the end
@@ -16,7 +16,7 @@
 //! blob_id 16 | copy_id 16                            and so on to the end
 //! ```
 //!
-//! Each has an outcome of its own: one that is refused says nothing of the others.
+//! Each item succeeds or fails independently.
 
 use std::collections::BTreeSet;
 
@@ -25,8 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256};
 
-/// The header with the ids of the requests on whose behalf copies and parts are sent or asked for, in their order, with a comma
-/// between two. One that is empty is not known.
+/// The header with the request id of each item, in order and separated by commas. An empty id means unknown.
 pub const REQUEST_IDS: &str = "ringmaster-request-ids";
 
 /// The header of a call that no user waits for, and its value (RFC 9218). A slow disk then has more time for the parts.
@@ -34,13 +33,13 @@ pub const BACKGROUND: (&str, &str) = ("priority", "u=7");
 /// The header of a background call that repairs a last copy, and its value. The file server reserves time for such calls.
 pub const LAST_COPY: (&str, &str) = ("ringmaster-last-copy", "1");
 
-/// The largest copy that comes so, in bytes. Larger ones have calls of their own, in which they are streamed.
+/// The largest copy in a batch, in bytes. Larger copies are streamed in separate calls.
 pub const MAX_COPY_BYTES: u64 = 128 * 1024;
 /// The most copies of one call.
 pub const MAX_COPIES: usize = 256;
-/// The bytes of their contents after which no further copy is added to a call.
+/// A batch takes no further item once its data has reached this size.
 pub const ENOUGH_BYTES: u64 = 1024 * 1024;
-/// The largest body of a call, or of its answer.
+/// The largest request or response body.
 pub const MAX_BYTES: usize = (ENOUGH_BYTES + MAX_COPY_BYTES) as usize + MAX_COPIES * 1024;
 
 const HEAD: usize = 36;
@@ -54,7 +53,7 @@ pub fn small_copy_bytes() -> u64 {
     ringmaster_types::simulation::tuned("largest batched copy", MAX_COPY_BYTES, 512..=24 * 1024)
 }
 
-/// One copy on its way.
+/// One copy in a write batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchedCopy {
     pub blob_id: BlobId,
@@ -62,7 +61,7 @@ pub struct BatchedCopy {
     pub bytes: Bytes,
 }
 
-/// What became of the copies of one call, in their order.
+/// The results of a write batch, in request order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchAnswer {
     pub cluster_id: ClusterId,
@@ -79,40 +78,40 @@ pub struct Stored {
     pub sha256: Sha256,
 }
 
-/// Why one of several was not done.
+/// The error of one item in a batch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchFailure {
-    /// One of [`Code`](super::problem::Code).
+    /// The text of an error code in `problem`.
     pub code: String,
     pub detail: String,
-    /// Why the disk takes no writes, where that is the cause.
+    /// Why the disk refuses writes, if that is the cause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
 }
 
-/// Bytes of a blob that somebody wants.
+/// A requested byte range of a blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Part {
     pub blob_id: BlobId,
     pub start: u64,
-    /// Behind the last one.
+    /// Exclusive.
     pub end: u64,
 }
 
-/// What became of the parts of one call, in their order. The bytes of those that are there follow.
+/// The results of a read batch, in request order. The data of the successful reads follows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchRead {
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
-    /// How many bytes; nothing where the disk is slow to give them, so that the others need not wait: they are asked for by
-    /// themselves.
+    /// The length of each part. `None` if the disk was too slow: the client requests that part separately, so that the
+    /// others need not wait.
     pub parts: Vec<Result<Option<u64>, BatchFailure>>,
     /// For each part whose bytes follow, the digest of its whole copy. An earlier release sends none.
     #[serde(default)]
     pub digests: Vec<Sha256>,
 }
 
-/// What became of the copies of one call that were to be deleted, in their order. One that was not there is no failure.
+/// The results of a delete batch, in request order. A missing copy is not a failure.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BatchDeleted {
     pub cluster_id: ClusterId,
@@ -120,7 +119,7 @@ pub struct BatchDeleted {
     pub copies: Vec<Result<(), BatchFailure>>,
 }
 
-/// The body of a call with these copies.
+/// Encodes a write batch.
 pub fn write(copies: &[BatchedCopy]) -> Bytes {
     let length = copies.iter().map(|copy| HEAD + copy.bytes.len()).sum();
     let mut body = Vec::with_capacity(length);
@@ -133,8 +132,7 @@ pub fn write(copies: &[BatchedCopy]) -> Bytes {
     body.into()
 }
 
-/// The copies of a call. Nothing where that is no body of one: it is cut short, or there are too many copies, or too large
-/// ones, or two of one blob.
+/// Decodes a write batch. `None` if it is truncated, has too many or too large copies, or has two copies of one blob.
 pub fn read(mut body: Bytes) -> Option<Vec<BatchedCopy>> {
     let (mut copies, mut blobs) = (Vec::new(), BTreeSet::new());
     while !body.is_empty() {
@@ -151,7 +149,7 @@ pub fn read(mut body: Bytes) -> Option<Vec<BatchedCopy>> {
     Some(copies)
 }
 
-/// The body of a call for these parts.
+/// Encodes a read batch.
 pub fn write_parts(parts: &[Part]) -> Bytes {
     let mut body = Vec::with_capacity(parts.len() * PART);
     for part in parts {
@@ -162,8 +160,7 @@ pub fn write_parts(parts: &[Part]) -> Bytes {
     body.into()
 }
 
-/// The parts of a call. Nothing where that is no body of one: it is cut short, or there are too many parts, or empty or too
-/// large ones, or they are too much together.
+/// Decodes a read batch. `None` if it is truncated, has too many, empty or too large parts, or is too large in total.
 pub fn read_parts(mut body: &[u8]) -> Option<Vec<Part>> {
     let (mut parts, mut sum) = (Vec::new(), 0);
     while !body.is_empty() {
@@ -178,7 +175,7 @@ pub fn read_parts(mut body: &[u8]) -> Option<Vec<Part>> {
     Some(parts)
 }
 
-/// The body of a call that deletes these copies.
+/// Encodes a delete batch.
 pub fn write_deletions(copies: &[(BlobId, CopyId)]) -> Bytes {
     let mut body = Vec::with_capacity(copies.len() * DELETION);
     for (blob_id, copy_id) in copies {
@@ -188,7 +185,7 @@ pub fn write_deletions(copies: &[(BlobId, CopyId)]) -> Bytes {
     body.into()
 }
 
-/// The copies that a call deletes. Nothing where that is no body of one: it is cut short, or there are too many.
+/// Decodes a delete batch. `None` if it is truncated or has too many copies.
 pub fn read_deletions(mut body: &[u8]) -> Option<Vec<(BlobId, CopyId)>> {
     if !body.len().is_multiple_of(DELETION) || body.len() > MAX_COPIES * DELETION {
         return None;
@@ -200,7 +197,7 @@ pub fn read_deletions(mut body: &[u8]) -> Option<Vec<(BlobId, CopyId)>> {
     Some(copies)
 }
 
-/// An answer with the bytes of parts: the length of its head in four bytes, the head as JSON, the bytes.
+/// Encodes the response to a read batch: the length of the head in four bytes, the head as JSON, then the data.
 ///
 /// # Errors
 /// When the head cannot be written.
@@ -214,7 +211,7 @@ pub fn write_answer(head: &BatchRead, found: &[Bytes]) -> serde_json::Result<Byt
     Ok(body.into())
 }
 
-/// The head of an answer, and the bytes behind it. Nothing where it is none.
+/// Splits the response to a read batch into its head and its data. `None` if it is malformed.
 pub fn read_answer(mut body: Bytes) -> Option<(BatchRead, Bytes)> {
     let length = body.try_get_u32().ok()? as usize;
     let head = (length <= body.len()).then(|| body.split_to(length))?;

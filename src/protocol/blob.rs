@@ -1,4 +1,4 @@
-//! The shapes of a file server's blob calls.
+//! The requests and responses of a file server's blob API.
 //!
 //! | call | capability | answer |
 //! |---|---|---|
@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use ringmaster_types::{BlobId, ClusterId, CopyId, Epoch, ServerId, Sha256, parse_sha256};
 
-/// Headers of the answers to `GET` and `HEAD`: who answers, and with which copy.
+/// Response headers of `GET` and `HEAD`, which identify the server and the copy.
 pub mod headers {
     pub const CLUSTER_ID: &str = "ringmaster-cluster-id";
     pub const SERVER_ID: &str = "ringmaster-server-id";
@@ -33,20 +33,20 @@ pub mod headers {
     pub const CRC: &str = "ringmaster-crc";
     /// The size of the body of a `PUT` with trailers, which cannot have a `Content-Length`.
     pub const LENGTH: &str = "ringmaster-length";
-    /// The `code` of an error, for answers that have no body.
+    /// The `code` of an error, for responses that have no body.
     pub const CODE: &str = "ringmaster-code";
-    /// Why the server's disk takes no writes, in an answer that failed because of it.
+    /// Why the server's disk refuses writes, in a response that failed for that reason.
     pub const REFUSAL: &str = "ringmaster-refusal";
 }
 
 /// The most items of one inventory page.
 pub const MAX_INVENTORY_ITEMS: usize = 1000;
 
-/// What the sender of a blob has computed from its bytes.
+/// The digests that the sender of a blob has computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digests {
     pub sha256: Sha256,
-    /// By [`BlobCrc`](ringmaster_platform::crc::BlobCrc).
+    /// Computed by [`BlobCrc`](ringmaster_platform::crc::BlobCrc).
     pub crc: u32,
 }
 
@@ -63,7 +63,7 @@ impl Digests {
     }
 }
 
-/// A file server's word that a copy is durable on its disk.
+/// A file server's confirmation that a copy is durable on its disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
     pub cluster_id: ClusterId,
@@ -86,10 +86,10 @@ pub struct CopyRequest {
     pub copy_id: CopyId,
     pub size: u64,
     pub sha256: Sha256,
-    /// How fast the bytes may be fetched; as fast as they come where it is not given.
+    /// The rate limit of the transfer; unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
-    /// Copies of the blob that are listed for deletion: whichever of them is there gives way to the new one.
+    /// Copies of the blob that are listed for deletion. The new copy may replace any of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub replaces: Vec<CopyId>,
 }
@@ -98,7 +98,7 @@ pub struct CopyRequest {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct VerifyQuery {
     pub copy_id: CopyId,
-    /// How fast it may be read; as fast as the disk gives it where nothing is said.
+    /// The rate limit of the read; unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes_per_second: Option<u64>,
 }
@@ -115,28 +115,28 @@ pub struct InventoryQuery {
     /// Only blobs with larger ids.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<BlobId>,
-    /// At most [`MAX_INVENTORY_ITEMS`], which is also what holds where it is not given.
+    /// At most [`MAX_INVENTORY_ITEMS`], which is also the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
 }
 
-/// What a server holds, in ascending order of blob ids.
+/// A page of a server's blobs, in ascending order of their ids.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventoryPage {
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
     pub epoch: Epoch,
     pub items: Vec<InventoryItem>,
-    /// The `after` of the next page; nothing where this one is the last.
+    /// The `after` of the next page; `None` on the last page.
     pub next: Option<BlobId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventoryItem {
     pub blob_id: BlobId,
-    /// The size of the data file as it is.
+    /// The actual size of the data file.
     pub size: u64,
-    /// Nothing where the copy's record is damaged or lost, so that the copy cannot be served.
+    /// `None` if the copy's record is damaged or lost, so that the copy cannot be served.
     pub copy: Option<InventoryCopy>,
 }
 

@@ -46,7 +46,7 @@ pub struct BucketInfo {
     pub attached: bool,
 }
 
-/// An entry as `GET /stat` and the listings send it. [`Stat`] is a stable Rust interface and cannot gain fields.
+/// An entry as `GET /stat` and the listings send it. `EntryInfo` is a stable Rust interface and cannot gain fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkedStat {
     #[serde(flatten)]
@@ -56,7 +56,7 @@ pub struct MarkedStat {
     pub public_acl: bool,
 }
 
-/// A page of entries, with the same JSON as `Listing` apart from the marks.
+/// A page of entries, with the same JSON as `EntryList` apart from `public_acl`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkedListing {
     pub files: Vec<MarkedStat>,
@@ -74,7 +74,7 @@ pub struct Buckets {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BucketSettings {
     pub bucket: BucketInfo,
-    /// The settings that are set, each as [`SetBucket`] takes it.
+    /// The settings that are set, each in the form that `POST /buckets/settings` accepts.
     pub settings: BTreeMap<Setting, Value>,
 }
 
@@ -91,7 +91,7 @@ pub struct SetBucket {
     pub value: Value,
 }
 
-/// `POST /buckets/dry-run`: one page of what lifecycle rules would remove now.
+/// `POST /buckets/dry-run`: requests one page of the items that lifecycle rules would remove now.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DryRun {
@@ -106,7 +106,7 @@ pub struct DryRun {
     pub cursor: Option<String>,
 }
 
-/// One thing that a lifecycle rule would remove.
+/// An item that a lifecycle rule would remove.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removal {
     /// `expire`, `expire-noncurrent`, `remove-marker` or `abort-upload`.

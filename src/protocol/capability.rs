@@ -7,13 +7,13 @@
 //! version 1 | method 1 | cluster_id 16 | server_id 8 | present 1 | epoch 8 | blob_id 16 | max_bytes 8 [| ends 8 | signature 64]
 //! ```
 //!
-//! A directory node that calls itself has shown by its certificate who it is, and leaves the last two out: what it asks for
-//! is what it may, on this connection, and no clock is asked. What it gives to another file server, which is to fetch a copy,
-//! it signs, with an end. File servers can check that and never make it.
+//! A directory node that makes the call itself is authenticated by its certificate, and omits the last two fields, so
+//! no clock is involved. A capability for another file server, which is to fetch a copy, has an expiry time and a
+//! signature. File servers can verify such a capability, but cannot create one.
 //!
-//! Both sides go by agreed time (`directory/health/timekeeping.rs`), so nothing is added to the end. What a file server was told of
-//! that time is late by the way of the answer, a second at the most, and two nodes find it a quarter of a second apart: by so
-//! much more may a permission live.
+//! Both sides use the cluster's agreed time (`directory/health/timekeeping.rs`), so the expiry has no tolerance. A file
+//! server's view of that time lags by the response latency, at most a second, and two nodes differ by a quarter of a
+//! second. A capability may outlive its expiry by that much.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -21,7 +21,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use super::signature::{SIGNATURE_BYTES, SigningKey, verify};
 use ringmaster_types::{BlobId, ClusterId, Epoch, PublicKey, ServerId};
 
-/// What is signed begins with it, so that a signature for anything else is none for a capability.
+/// The prefix of the signed message, so that a signature for another purpose is never valid for a capability.
 const LABEL: &[u8] = b"ringmaster capability\0";
 const FORM: u8 = 3;
 const BODY_BYTES: usize = 59;
@@ -29,7 +29,7 @@ const END_BYTES: usize = 8;
 const HAS_EPOCH: u8 = 1;
 const HAS_BLOB: u8 = 2;
 
-/// What a capability allows.
+/// The call that a capability allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Method {
     Put,
@@ -40,13 +40,13 @@ pub enum Method {
     Inventory,
     /// Reads a copy on the server's own disk and, like `Head`, gives a receipt.
     Verify,
-    /// Has everything read and checked.
+    /// Starts a scrub.
     Scrub,
-    /// Small copies of several blobs in one call.
+    /// Writes small copies of several blobs.
     PutBatch,
-    /// Small parts of several blobs in one call.
+    /// Reads small ranges of several blobs.
     GetBatch,
-    /// Copies of several blobs in one call.
+    /// Deletes copies of several blobs.
     DeleteBatch,
 }
 
@@ -65,12 +65,12 @@ impl Method {
         Self::DeleteBatch,
     ];
 
-    /// Whether it is about one blob, which its capability then names.
+    /// Whether the method acts on one blob, which its capability must then name.
     pub const fn names_blob(self) -> bool {
         !matches!(self, Self::Inventory | Self::Scrub | Self::PutBatch | Self::GetBatch | Self::DeleteBatch)
     }
 
-    /// Whether it changes what the server holds. Such a capability must name the server's current epoch.
+    /// Whether the method changes stored data. Its capability must then name the server's current epoch.
     pub const fn writes(self) -> bool {
         matches!(self, Self::Put | Self::Delete | Self::Copy | Self::PutBatch | Self::DeleteBatch)
     }
@@ -92,37 +92,37 @@ impl Method {
     }
 }
 
-/// One permission.
+/// Permission for one call to one file server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capability {
     pub method: Method,
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
-    /// Always given where the method writes.
+    /// Required if the method writes.
     pub epoch: Option<Epoch>,
-    /// Given where the method names a blob.
+    /// Present if the method acts on one blob.
     pub blob_id: Option<BlobId>,
     /// The largest body that may be stored.
     pub max_bytes: u64,
 }
 
-/// The call that a capability must be for.
+/// The call that a capability must match.
 #[derive(Clone, Copy, Debug)]
 pub struct Demand {
     pub method: Method,
     pub cluster_id: ClusterId,
     pub server_id: ServerId,
-    /// The server's current epoch; nothing while it is not registered.
+    /// The server's current epoch; `None` while it is not registered.
     pub epoch: Option<Epoch>,
     pub blob_id: Option<BlobId>,
 }
 
-/// Who comes with a capability.
+/// The member that presents a capability.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bearer {
-    /// A directory node, which has shown that it is one.
+    /// An authenticated directory node.
     Directory,
-    /// Any other member. A directory node must have signed for it, which the key tells, and the end must not have come.
+    /// Any other member. The capability must be signed by the directory's key `signer`, and unexpired at `now_ms`.
     Other { signer: PublicKey, now_ms: u64 },
 }
 
@@ -148,19 +148,19 @@ pub enum CapabilityError {
 }
 
 impl CapabilityError {
-    /// Whether the caller has not shown who it is, as opposed to asking for what it may not do.
+    /// Whether the error is a failure of authentication rather than of authorisation.
     pub const fn is_unauthenticated(self) -> bool {
         matches!(self, Self::Malformed | Self::Forged | Self::Ended)
     }
 }
 
 impl Capability {
-    /// The text for a call that a directory node makes itself.
+    /// Encodes the capability unsigned, for a call that a directory node makes itself.
     pub fn mint(&self) -> String {
         URL_SAFE_NO_PAD.encode(self.form())
     }
 
-    /// The text for calls that another member makes, up to `ends_ms` by the agreed time.
+    /// Encodes and signs the capability for another member. It expires at `expires_ms` in the cluster's agreed time.
     pub fn sign(&self, key: &SigningKey, ends_ms: u64) -> String {
         let mut form = self.form();
         form.extend(ends_ms.to_be_bytes());
@@ -183,8 +183,7 @@ impl Capability {
         form
     }
 
-    /// Reads a text and checks its signature and its end, but not what it is for: see [`Self::check`]. `bearer` is who came
-    /// with it.
+    /// Decodes a capability and verifies its signature and expiry. [`Self::check`] then matches it against the call.
     ///
     /// # Errors
     /// `Malformed`, `Forged` or `Ended`.
@@ -210,7 +209,7 @@ impl Capability {
         Self::read(body).ok_or(CapabilityError::Malformed)
     }
 
-    /// Whether it is for this very call.
+    /// Checks that the capability allows this call.
     ///
     /// # Errors
     /// One of the `Wrong…` errors.
@@ -257,7 +256,7 @@ impl Capability {
             blob_id: (present & HAS_BLOB != 0).then(|| BlobId(u128::from_be_bytes(*blob_id))),
             max_bytes: u64::from_be_bytes(max_bytes),
         };
-        // One capability has one spelling: what is not given is written as zeros.
+        // The encoding must be canonical: absent fields are zeros.
         (read.form() == body).then_some(read)
     }
 }

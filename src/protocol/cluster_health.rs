@@ -29,7 +29,7 @@ pub struct ClusterHealth {
     pub tolerated_node_failures: u32,
     /// How many more machines with file servers may fail without making a file unreadable. A lower bound.
     pub tolerated_machine_failures: u32,
-    /// What the operator should do, the most urgent first.
+    /// Recommended actions for the operator, the most urgent first.
     pub actions: Vec<String>,
     /// The responding node has no leader or lags behind, so its view of the files may be out of date.
     pub stale: bool,

@@ -108,9 +108,9 @@ pub struct Create {
     pub set: PosixChange,
     #[serde(default)]
     pub rdev: u32,
-    /// Of a symbolic link.
+    /// The target of a symbolic link.
     pub target: Option<String>,
-    /// See [`Patch::writer`].
+    /// See `PatchParams::writer`.
     #[serde(default)]
     pub writer: u64,
 }
@@ -220,7 +220,7 @@ pub struct Patch {
     pub set: PosixChange,
     /// A random name for an open file, or 0. A patch drops the previous version if the same writer made it.
     pub writer: u64,
-    /// The file must still have this [`Inode::origin`].
+    /// The file must still have this `InodeInfo::origin`.
     pub origin: Option<u64>,
     /// This lease must not have ended.
     pub lease: Option<u64>,

@@ -1,27 +1,27 @@
-//! The JSON of the calls by which groups of users are kept. Unknown fields are refused.
+//! The JSON of the group endpoints. Unknown fields of requests are refused.
 
 use serde::{Deserialize, Serialize};
 
-/// `POST /admin/groups`, and `POST /admin/groups/remove`. Answered by 204.
+/// `POST /admin/groups` and `POST /admin/groups/remove`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GroupName {
-    /// As usernames are; no user has it.
+    /// Follows the rules for usernames, and must differ from every username.
     pub name: String,
 }
 
-/// `POST /groups/members`: takes a user into a group, or says anew whether a member manages it. Answered by 204.
+/// `POST /groups/members`: adds a user to a group, or changes a member's manager flag. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetGroupMember {
     pub group: String,
     pub username: String,
-    /// The user says who else is in the group.
+    /// The user may change the group's membership.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub manager: bool,
 }
 
-/// `POST /groups/members/remove`. Answered by 204.
+/// `POST /groups/members/remove`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveGroupMember {
@@ -39,9 +39,9 @@ pub struct MembersQuery {
 pub struct GroupInfo {
     pub name: String,
     pub created_at: String,
-    /// How many there are.
+    /// The number of members.
     pub members: u64,
-    /// Whether who asks says who is in it.
+    /// Whether the caller may change the membership.
     pub manager: bool,
 }
 
@@ -56,11 +56,11 @@ pub struct Groups {
 pub struct GroupMember {
     pub username: String,
     pub manager: bool,
-    /// The issuer of logins has taken the user in, and takes the user out.
+    /// The membership comes from an identity provider's claim, and ends with it.
     pub by_issuer: bool,
 }
 
-/// By their names.
+/// Sorted by username.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMembers {
     pub members: Vec<GroupMember>,

@@ -1,20 +1,21 @@
-//! What a file server's `/healthz` answers to directory nodes: who is there, and whether it is the one expected.
+//! The response of a file server's `/healthz`, by which directory nodes check that they have reached the expected
+//! server.
 
 use serde::{Deserialize, Serialize};
 
 use ringmaster_types::{ClusterId, Epoch, ServerId};
 
-/// The largest answer that is read, in bytes: what listens at an address may be anything.
+/// The largest response that is read, in bytes. Any program may be listening at the address.
 pub const MAX_HEALTH_BYTES: usize = 4096;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
     pub status: String,
-    /// Where it says that it is reached.
+    /// The server's advertised URL.
     pub url: String,
-    /// Nothing before the first admission to a cluster.
+    /// `None` before the first admission to a cluster.
     pub cluster_id: Option<ClusterId>,
     pub server_id: Option<ServerId>,
-    /// Nothing until this process was admitted.
+    /// `None` until this process has been admitted.
     pub epoch: Option<Epoch>,
 }

@@ -1,37 +1,37 @@
-//! What a file server tells the directory of what it holds, at any directory node.
+//! The inventory reports that a file server sends to any directory node.
 //!
-//! It goes through all of it in parts of about a thousand copies. Of each it first tells a sum (`POST /inventory/sum`); where that
-//! is what the records come to, nothing more is said. Otherwise the part is listed (`POST /inventory`).
+//! The server reports its copies in ranges of about a thousand. For each range it first sends a checksum
+//! (`POST /inventory/sum`), and lists the copies (`POST /inventory`) only if that differs from the index.
 //!
-//! A report is about a *range* of blob ids: within it the server holds exactly the items listed. So a page of the whole
-//! inventory, a copy met damaged and a copy found missing are one shape: the range of a single blob with an item that has
-//! no `copy` says that the copy is damaged; the same range without an item says that nothing is there.
+//! A report states that the server holds exactly the listed items in a *range* of blob ids. The same type therefore
+//! reports single copies: in the range of one blob, an item without `copy` means that the copy is damaged, and no item
+//! means that it is missing.
 
 use serde::{Deserialize, Serialize};
 
 use super::blob::InventoryItem;
 use ringmaster_types::{BlobId, Epoch, ServerId};
 
-/// Body of `POST /inventory`. A server of another epoch than the directory knows is refused and registers again.
+/// Body of `POST /inventory`. A server whose epoch differs from the directory's is refused, and registers again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventoryReport {
     pub server_id: ServerId,
     pub epoch: Epoch,
-    /// The range begins behind this blob; with the first one there can be where it is not given.
+    /// The exclusive start of the range; unbounded if absent.
     #[serde(default)]
     pub after: Option<BlobId>,
-    /// The range ends with this blob; with the last one there can be where it is not given.
+    /// The inclusive end of the range; unbounded if absent.
     #[serde(default)]
     pub through: Option<BlobId>,
-    /// Milliseconds since the Unix epoch by the file server's wall clock, read when the items were: the ages of its items
-    /// are measured by one clock.
+    /// The file server's wall clock when it listed the items, in milliseconds since the Unix epoch. Their ages are thus
+    /// measured by one clock.
     pub now_wall_ms: u64,
     /// In ascending order of blob ids, at most [`super::blob::MAX_INVENTORY_ITEMS`].
     pub items: Vec<InventoryItem>,
 }
 
 impl InventoryReport {
-    /// The `after` of a range that has `blob_id` alone in it, up to and including it.
+    /// The `after` of the range that contains only `blob_id`.
     pub const fn before(blob_id: BlobId) -> Option<BlobId> {
         match blob_id.0.checked_sub(1) {
             Some(before) => Some(BlobId(before)),
@@ -40,7 +40,8 @@ impl InventoryReport {
     }
 }
 
-/// Body of `POST /inventory/sum`: what the server holds in a range, added up. It is refused as [`InventoryReport`] is.
+/// Body of `POST /inventory/sum`: the count and checksum of the server's copies in a range. It is refused as
+/// [`InventoryReport`] is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventorySum {
     pub server_id: ServerId,
@@ -56,7 +57,7 @@ pub struct InventorySum {
     pub sum: u128,
 }
 
-/// JSON has no numbers of that size.
+/// Encodes a `u128` as a string, because it is too large for a JSON number.
 mod hexadecimal {
     use serde::{Deserialize, Deserializer, Serializer, de};
 
@@ -70,24 +71,24 @@ mod hexadecimal {
     }
 }
 
-/// What the directory made of a sum.
+/// The response of `POST /inventory/sum`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventoryAgreement {
-    /// It is what the records come to: there is no need to list the range.
+    /// The sum matches the index, so the range need not be listed.
     pub agrees: bool,
 }
 
-/// What the directory made of a report.
+/// The response of `POST /inventory`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InventoryAnswer {
-    /// Copies that no record names, and that were listed as garbage.
+    /// The number of unreferenced copies that were listed as garbage.
     #[serde(default)]
     pub orphans: u32,
-    /// Files that are owed a repair because of this report.
+    /// The number of repairs that this report caused.
     #[serde(default)]
     pub owed: u32,
-    /// The report was compared up to this blob, and the server is to report what comes after it at once; nothing where all of
-    /// it was compared.
+    /// The comparison stopped at this blob, and the server must report the rest at once. `None` if the whole report was
+    /// compared.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<BlobId>,
 }

@@ -1,11 +1,12 @@
-//! How a machine comes to be known: a join token, made by who has the cluster secret, for a key that never leaves the
-//! machine.
+//! Join tokens. A holder of the cluster secret creates one, and a machine uses it to get a certificate for a key that
+//! never leaves the machine.
 //!
 //! ```text
 //! rm-join-BASE64URL( form 1 | authority 32 | token id 16 | end 8 | replaces 1 | UUID 16 | mac 32 )
 //! ```
 //!
-//! The token names the cluster's authority, so that the machine believes nobody else from its first connection on.
+//! The token contains the key of the cluster's CA, so that the machine can authenticate the cluster from its first
+//! connection on.
 
 use std::fmt;
 use std::str::FromStr;
@@ -30,24 +31,24 @@ const FORM: u8 = 1;
 const BODY_BYTES: usize = 1 + 32 + 16 + 8 + 1 + 16;
 const MAC_BYTES: usize = 32;
 
-/// What a join token says.
+/// The fields of a join token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JoinToken {
-    /// The key of the cluster's authority.
+    /// The public key of the cluster's CA.
     pub authority: PublicKey,
     pub id: TokenId,
-    /// Milliseconds since the Unix epoch, by the time that the directory nodes agree on.
+    /// The expiry time, in milliseconds since the Unix epoch by the cluster's agreed time.
     pub ends_ms: u64,
-    /// The file server that is to have another key.
+    /// The file server whose key is to be replaced.
     pub replaces: Option<ServerUuid>,
 }
 
-/// A join token as it is given to a machine. Only who has the cluster secret can tell whether it is good.
+/// An encoded join token. Verifying it requires the cluster secret.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct SignedToken(String);
 
-/// Why a join token is not taken.
+/// Why a join token is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TokenError {
     #[error("this is not a join token: create one with `ringmaster join-token` and save the complete token in a file")]
@@ -105,19 +106,19 @@ impl SignedToken {
         (form.len() == BODY_BYTES + MAC_BYTES).then_some(form)
     }
 
-    /// What it says, whether it is good or not.
+    /// Decodes the token without verifying it.
     ///
     /// # Errors
-    /// [`TokenError::Malformed`].
+    /// When the token is malformed.
     pub fn read(&self) -> Result<JoinToken, TokenError> {
         let form = self.form().ok_or(TokenError::Malformed)?;
         JoinToken::read(&form[..BODY_BYTES]).ok_or(TokenError::Malformed)
     }
 
-    /// What it says, where it was signed with one of these secrets and has not ended at `now_ms`.
+    /// Decodes the token, if it was signed with one of these secrets and is unexpired at `now_ms`.
     ///
     /// # Errors
-    /// Why it is not good.
+    /// When the token is malformed, forged or expired.
     pub fn verify(&self, secrets: &[ClusterSecret], now_ms: u64) -> Result<JoinToken, TokenError> {
         let form = self.form().ok_or(TokenError::Malformed)?;
         let (body, mac) = form.split_at(BODY_BYTES);
@@ -148,24 +149,24 @@ impl fmt::Debug for SignedToken {
     }
 }
 
-/// Body of `POST /join`, the only call at the cluster's port for who has no certificate.
+/// Body of `POST /join`, the only call at the cluster's port that needs no certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct JoinRequest {
     pub uuid: ServerUuid,
     pub key: PublicKey,
-    /// For a server or a key that the cluster does not know yet.
+    /// Required for a server or a key that the cluster does not know yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<SignedToken>,
 }
 
-/// A certificate, which is no secret: it is worth something only to who has the key.
+/// The response of `POST /join`. The certificate is no secret, because it is useless without the private key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinAnswer {
     /// Base64 of DER (X.509).
     pub certificate: String,
-    /// Whom to believe from now on: the authorities of the cluster, the one that has signed this certificate first. There are
-    /// two while the cluster's secret is being changed.
+    /// The CAs to trust, starting with the issuer of this certificate. There are two during a rotation of the cluster
+    /// secret.
     pub authorities: Vec<PublicKey>,
     /// The key by which capabilities of the directory are checked.
     pub capabilities: PublicKey,

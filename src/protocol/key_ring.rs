@@ -6,7 +6,7 @@
 //! stolen 16 digits            the name of a key that a thief has: what it protected ends
 //! ```
 //!
-//! One line is the usual case. Nothing of the lines ever stands in an error or a log.
+//! The file normally has one line. No key ever appears in an error or a log.
 
 use std::fmt::Write as _;
 use std::hash::{BuildHasher as _, RandomState};
@@ -19,14 +19,14 @@ use super::secret::ClusterSecret;
 use ringmaster_platform::fs;
 use ringmaster_types::SecretId;
 
-/// Keys that are believed at once: two while the secret is changed, one more where that was begun anew.
+/// Maximum keys that are trusted at once. A rotation needs two, and one more if it is restarted.
 pub const MOST_KEYS: usize = 4;
-/// Names of stolen keys that a file may have.
+/// Maximum ids of stolen keys in a file.
 const MOST_STOLEN: usize = 16;
 const STOLEN: &str = "stolen ";
 const ADVICE: &str = "copy the file from another directory node, or generate a secret with `openssl rand -hex 32`";
 
-/// At least one key. The first is in use, all are believed.
+/// One or more cluster secrets. The first is active, and all are trusted.
 #[derive(Clone, Debug)]
 pub struct KeyRing {
     keys: Vec<ClusterSecret>,
@@ -35,7 +35,7 @@ pub struct KeyRing {
 
 impl KeyRing {
     /// # Errors
-    /// When there is no key, too many, one twice, or one that is said to be stolen.
+    /// When there is no key, there are too many, or a key is repeated or listed as stolen.
     pub fn new(keys: Vec<ClusterSecret>, stolen: Vec<SecretId>) -> anyhow::Result<Self> {
         ensure!(!keys.is_empty(), "it has no key: {ADVICE}");
         ensure!(keys.len() <= MOST_KEYS, "it has more than {MOST_KEYS} keys: remove the oldest, which are at the end");
@@ -52,8 +52,8 @@ impl KeyRing {
     }
 
     /// # Errors
-    /// As [`Self::new`], and when a line is neither a key nor the name of a stolen one. White space and empty lines are passed
-    /// over.
+    /// As [`Self::new`], and when a line is neither a key nor the id of a stolen key. White space and empty lines are
+    /// ignored.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
         let (mut keys, mut stolen) = (Vec::new(), Vec::new());
         for (at, line) in text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty()) {
@@ -83,12 +83,12 @@ impl KeyRing {
         Self::parse(&text).with_context(|| format!("the cluster secret {} is not valid", file.display()))
     }
 
-    /// Takes the place of the file, whole or not at all, for the owner of the file that was there.
+    /// Replaces the file atomically, and preserves its owner.
     ///
     /// # Errors
-    /// When the file or its folder cannot be written, as where it is mounted to be read alone.
+    /// When the file or its folder cannot be written, as on a read-only mount.
     pub fn write(&self, file: &Path) -> io::Result<()> {
-        // Behind a link: the link stays one.
+        // Follow a symbolic link, so that the link itself is not replaced.
         let file = fs::canonicalize(file)?;
         let next = next_to(&file);
         let written = self.write_to(&next, &file).and_then(|()| fs::rename(&next, &file));
@@ -110,10 +110,10 @@ impl KeyRing {
         made.sync_all()
     }
 
-    /// Whether [`Self::write`] could write there now.
+    /// Checks that [`Self::write`] could replace the file now.
     ///
     /// # Errors
-    /// Why not.
+    /// When no temporary file can be created beside it.
     pub fn check_writable(file: &Path) -> io::Result<()> {
         let next = next_to(&fs::canonicalize(file)?);
         fs::create_private(&next)?;
@@ -136,12 +136,12 @@ impl KeyRing {
         &self.keys[0]
     }
 
-    /// All keys that are believed, the one in use first.
+    /// All trusted keys, the active one first.
     pub fn keys(&self) -> &[ClusterSecret] {
         &self.keys
     }
 
-    /// What they are called.
+    /// The ids of all keys.
     pub fn ids(&self) -> Vec<SecretId> {
         self.keys.iter().map(ClusterSecret::id).collect()
     }
@@ -150,27 +150,29 @@ impl KeyRing {
         self.keys.iter().find(|key| key.id() == id)
     }
 
-    /// The names of keys that a thief has.
+    /// The ids of the keys that are marked as stolen.
     pub fn stolen(&self) -> &[SecretId] {
         &self.stolen
     }
 
-    /// Whether a thief has that key.
+    /// Whether a key is marked as stolen.
     pub fn is_stolen(&self, id: SecretId) -> bool {
         self.stolen.contains(&id)
     }
 
-    /// A ring of one new key, by which all of these have been stolen.
+    /// A ring with only the key `fresh`, in which all current keys are marked as stolen. The oldest marks are dropped
+    /// at the limit.
     ///
     /// # Errors
-    /// When too many were.
+    /// When `fresh` is one of the stolen keys.
     pub fn after_theft(&self, fresh: ClusterSecret) -> anyhow::Result<Self> {
         let stolen = self.ids().into_iter().chain(self.stolen.iter().copied()).take(MOST_STOLEN).collect();
         Self::new(vec![fresh], stolen)
     }
 }
 
-/// At each writing another one: several nodes may have one file, each in a container where it is process 1.
+/// A random temporary name beside `file`. A process id would not be unique: several nodes may share the file, each as
+/// process 1 of its container.
 fn next_to(file: &Path) -> PathBuf {
     let mut name = file.file_name().unwrap_or_default().to_owned();
     name.push(format!(".{:016x}.next", RandomState::new().hash_one(())));

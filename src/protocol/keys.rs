@@ -8,24 +8,24 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use super::sharing::SharePermission;
 use ringmaster_types::AccessKey;
 
-/// Both halves of a key as a link has them, in base64url.
+/// Encodes an access key and its secret for a link, in base64url.
 pub fn link_of(access_key: AccessKey, secret_key: &str) -> String {
     let secret = hex::decode(secret_key).unwrap_or_default();
     URL_SAFE_NO_PAD.encode([&access_key.0.to_be_bytes()[..], &secret].concat())
 }
 
-/// The key that a link has; nothing where it is none.
+/// The access key and secret in a link; `None` if it is malformed.
 pub fn key_of(link: &str) -> Option<(AccessKey, String)> {
     let bytes = URL_SAFE_NO_PAD.decode(link).ok()?;
     let (access_key, secret) = bytes.split_first_chunk()?;
     Some((AccessKey(u128::from_be_bytes(*access_key)), hex::encode(secret)))
 }
 
-/// `POST /keys`. Where no file or directory is named the key reaches all that its user does.
+/// `POST /keys`. Without a file or directory, the key covers everything that its user can access.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MakeKey {
-    /// What the key is for, in 1 to 64 bytes.
+    /// A label of 1 to 64 bytes.
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_id: Option<u64>,
@@ -35,18 +35,18 @@ pub struct MakeKey {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     pub permission: SharePermission,
-    /// RFC 3339; a key without an end holds until it is revoked.
+    /// RFC 3339. Without it the key is valid until it is revoked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<String>,
-    /// Whoever follows the link has to know it. With this or the next one the key opens nothing but its link.
+    /// The password that visitors of the link must enter. With this or `downloads`, the key works only as a link.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// How many downloads the link has: 1 to 1,000,000.
+    /// The link's download limit: 1 to 1,000,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub downloads: Option<u32>,
 }
 
-/// `POST /keys` with all its options. Start from a [`MakeKey`] with `into`.
+/// `POST /keys` with all its options. Convert the basic request with `into`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
@@ -96,21 +96,20 @@ impl From<KeyInfo> for KeyDetails {
     }
 }
 
-/// The response to `GET /keys`, of which [`Keys`] reads a part.
+/// The full response to `GET /keys`. `KeyInfoList` reads a part of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KeyList {
     pub keys: Vec<KeyDetails>,
 }
 
-/// A key, at the only time that its secret is shown.
+/// A new key. Its secret is shown only in this response.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MadeKey {
     pub access_key: String,
     pub secret_key: String,
     pub expires_at: Option<String>,
-    /// The path of a url that opens what the key is bound to, for whoever has it; null where it may write, or is bound to
-    /// nothing.
+    /// The URL path of a public link to the bound entry; null if the key may write or is unbound.
     pub link: Option<String>,
 }
 
@@ -123,12 +122,12 @@ impl std::fmt::Debug for MadeKey {
 /// The query of `GET /link/…`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkQuery {
-    /// What of the folder, by its path in it.
+    /// An entry in the linked folder, by its relative path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cursor: Option<String>,
-    /// The name under which a browser is to keep it; a folder is an archive then.
+    /// The file name under which a browser saves the download. A folder is then sent as an archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub download: Option<String>,
 }
@@ -137,34 +136,34 @@ pub struct LinkQuery {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Visit {
     pub password: Option<String>,
-    /// What the link's page has in it: the same one again is the same visitor.
+    /// An id from the link's page. Requests with the same id count as one visitor.
     pub visitor: Option<String>,
 }
 
-/// One that holds.
+/// A valid access key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyInfo {
     pub access_key: String,
     pub name: String,
     pub permission: SharePermission,
-    /// What it is bound to; null where it reaches all that its user does.
+    /// The entry to which the key is bound; null if the key covers everything that its user can access.
     pub file_id: Option<u64>,
-    /// Where that is; null also where it is out of reach, as in the trash: then the key reaches nothing.
+    /// The path of that entry. Also null if it is inaccessible, as in the trash; the key can then access nothing.
     pub path: Option<String>,
     pub owner: Option<String>,
     pub created_at: String,
-    /// When it was used last, to the day.
+    /// The time of last use, accurate to a day.
     pub seen_at: Option<String>,
     pub expires_at: Option<String>,
     /// Whether its link asks for a password.
     pub password: bool,
-    /// How many downloads its link has; null for any number.
+    /// The link's download limit; null means unlimited.
     pub downloads: Option<u32>,
-    /// How many of them are used up.
+    /// The number of downloads so far.
     pub downloaded: u32,
 }
 
-/// The newest first.
+/// A user's access keys, newest first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
     pub keys: Vec<KeyInfo>,

@@ -6,7 +6,7 @@ use super::api::{FileName, Kind};
 
 /// The file limit of an upload link whose creator sets none.
 pub const DEFAULT_MAX_FILES: u32 = 1000;
-/// Its size limit, in bytes: 10 GB.
+/// The default size limit of an upload link, in bytes: 10 GB.
 pub const DEFAULT_MAX_BYTES: u64 = 10_000_000_000;
 
 /// `POST /links/upload`.
@@ -43,7 +43,7 @@ impl MakeUploadLink {
     }
 }
 
-/// What the visitors of a link can do.
+/// Whether the visitors of a link download or upload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]

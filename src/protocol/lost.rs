@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The most extents of one [`WriteOff`].
+/// Maximum extents in one write-off request.
 pub const MAX_WRITTEN_OFF: usize = 64;
 
 /// Why data has no usable copy.

@@ -1,5 +1,4 @@
-//! The JSON of properties: what users say of an entry, by names of their own. As in `api`: a field may be added; none changes
-//! its meaning.
+//! The JSON of user-defined properties. As in `api`: a field may be added; none changes its meaning.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,21 +11,21 @@ pub struct Property {
     pub value: String,
 }
 
-/// What an entry has, in the order of the names.
+/// An entry's properties, sorted by name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Properties {
     pub file_id: u64,
     pub properties: Vec<Property>,
 }
 
-/// `POST /properties`: sets and removes, all of it or nothing. Answered by 204.
+/// `POST /properties`: sets and removes properties atomically. The response is 204.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetProperties {
     #[serde(flatten)]
     pub file: FileName,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub set: Vec<Property>,
-    /// What is not there is no error.
+    /// Removing a missing property is not an error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remove: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,8 +1,8 @@
-//! How a file server comes into the cluster and stays there.
+//! The registration and heartbeats of file servers.
 //!
-//! It calls `POST /register` at the cluster's port of any directory node, with the certificate that `POST /join` gave it. Before
-//! it is admitted the directory calls back at the address that it names: whoever answers there must show the certificate of
-//! that very server, or bytes would be sent to a stranger.
+//! A file server calls `POST /register` at the cluster port of any directory node, with the certificate from
+//! `POST /join`. Before admitting it, the directory connects to its advertised address and requires the same server's
+//! certificate there. Otherwise data could be sent to another host.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,33 +23,34 @@ pub const LOAD_HEADER: &str = "ringmaster-load";
 /// A file server counts as idle up to this load.
 pub const IDLE_LOAD: u8 = 5;
 
-/// Body of `POST /register`. Its sender shows the certificate of that server.
+/// Body of `POST /register`. The sender must present that server's certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterRequest {
     pub uuid: ServerUuid,
-    /// Where directory nodes and other file servers reach it, such as `https://10.0.0.7:3031`.
+    /// The server's URL for directory nodes and other file servers, such as `https://10.0.0.7:3031`.
     pub url: String,
     pub zone: String,
-    /// Bytes that it can hold in all.
+    /// The total capacity in bytes.
     pub capacity: u64,
-    /// What the data directory is bound to since its first admission.
+    /// The id that the data directory got at its first admission.
     #[serde(default)]
     pub server_id: Option<ServerId>,
-    /// The cluster that the data directory belongs to; nothing where it was never admitted.
+    /// The cluster that the data directory belongs to; `None` before the first admission.
     #[serde(default)]
     pub cluster_id: Option<ClusterId>,
-    /// The incarnation that was admitted last; nothing before the first admission.
+    /// The incarnation that was admitted last; `None` before the first admission.
     #[serde(default)]
     pub last: Option<Incarnation>,
-    /// The incarnation to be admitted. A request that is repeated has the same.
+    /// The incarnation to be admitted. A retry sends the same one.
     #[serde(default)]
     pub next: Option<Incarnation>,
-    /// Its machine went down while it ran, and it does not vouch yet for what it holds. It says so with each heartbeat until it does.
+    /// The server's machine crashed, and the server has not confirmed its copies yet. Every heartbeat repeats this
+    /// until it has.
     #[serde(default)]
     pub doubts: bool,
 }
 
-/// How often a server reports its whole inventory where the directory does not say, in milliseconds.
+/// The interval between full inventories if the directory specifies none, in milliseconds.
 pub const DEFAULT_INVENTORY_MS: u64 = 30 * 60 * 1000;
 
 const fn default_inventory_ms() -> u64 {
@@ -69,16 +70,16 @@ pub struct RegisterAnswer {
     /// The URLs of all directory nodes.
     pub directory: Vec<String>,
     pub servers: Vec<ServerEntry>,
-    /// Of the list of servers. Lists with the same one are the same; 0 says nothing.
+    /// The revision of `servers`. Equal revisions mean equal lists; 0 means unknown.
     #[serde(default)]
     pub servers_revision: u64,
-    /// The time that the directory nodes agree on, in milliseconds since the Unix epoch. A node that has
-    /// asked none of the others yet, or is of a release from before, says nothing of it.
+    /// The cluster's agreed time, in milliseconds since the Unix epoch. Absent if the node has not compared clocks with
+    /// another yet, or runs an earlier release.
     #[serde(default)]
     pub now_ms: Option<u64>,
 }
 
-/// Where a file server is.
+/// A file server's identity and address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerEntry {
     pub server_id: ServerId,
@@ -87,70 +88,72 @@ pub struct ServerEntry {
     pub epoch: Epoch,
 }
 
-/// Body of `POST /heartbeat`. Its sender shows the certificate of that server.
+/// Body of `POST /heartbeat`. The sender must present that server's certificate.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeartbeatRequest {
     pub uuid: ServerUuid,
     pub server_id: ServerId,
     pub epoch: Epoch,
-    /// Bytes that it can hold in all.
+    /// The total capacity in bytes.
     pub capacity: u64,
-    /// Bytes that it can still take.
+    /// The free space in bytes.
     pub free: u64,
-    /// Bytes of its blobs. It grows to the true value while a server that has just started counts them.
+    /// The size of the server's blobs. After a start it is too low until they have been counted.
     pub used: u64,
     pub blobs: u64,
-    /// How many damaged copies it met since it started.
+    /// The number of damaged copies found since the server started.
     pub errors: u64,
-    /// Why its disk takes no writes, where it takes none.
+    /// Why the disk refuses writes, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
-    /// How far the check of everything is that somebody asked for.
+    /// The progress of a requested scrub.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scrub: Option<ScrubPass>,
-    /// Whom it believes, the one that has signed its certificate first.
+    /// The CAs that the server trusts, starting with the issuer of its certificate.
     #[serde(default)]
     pub authorities: Vec<PublicKey>,
-    /// It ends in good order, and still finishes what it has in hand: nothing new is to be sent there, and it is waited for.
+    /// The server is shutting down gracefully and finishes its in-flight requests. It must get no new ones, and the
+    /// cluster waits for its return.
     #[serde(default)]
     pub stops: bool,
-    /// Clients have hardly used it for some seconds.
+    /// The server has had almost no client load for several seconds.
     #[serde(default)]
     pub is_idle: bool,
-    /// It does not vouch yet for what it held when its machine went down.
+    /// The server has not yet confirmed the copies that it held when its machine crashed.
     #[serde(default)]
     pub doubts: bool,
-    /// Which list of servers it has; 0 where it has none.
+    /// The revision of the server's list of servers; 0 if it has none.
     #[serde(default)]
     pub servers_revision: u64,
 }
 
-/// What a check of everything has seen so far.
+/// The copies that a scrub has verified so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScrubPass {
     pub copies: u64,
     pub damaged: u64,
 }
 
-/// A server that is answered `known: false`, another epoch, or that it is down registers again.
+/// The response to a heartbeat. The server registers again if it gets `known: false`, another epoch, or the state
+/// `down`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeartbeatAnswer {
     pub known: bool,
-    /// The server's epoch as the answering node knows it; 0 where it is not known.
+    /// The server's epoch according to the responding node; 0 if unknown.
     pub epoch: Epoch,
     pub state: ServerState,
     pub directory: Vec<String>,
-    /// Nothing where the server has this list already.
+    /// Absent if the server already has this revision.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub servers: Option<Vec<ServerEntry>>,
     #[serde(default)]
     pub servers_revision: u64,
-    /// The time that the directory nodes agree on, in milliseconds since the Unix epoch. A node that has
-    /// asked none of the others yet, or is of a release from before, says nothing of it.
+    /// The cluster's agreed time, in milliseconds since the Unix epoch. Absent if the node has not compared clocks with
+    /// another yet, or runs an earlier release.
     #[serde(default)]
     pub now_ms: Option<u64>,
-    /// Whom the leader believes. A server that believes others asks the same node for another certificate (`POST /join`), and
-    /// is told again whom. Empty at nodes that do not lead.
+    /// The CAs that the leader trusts; empty from a follower. A server that trusts other CAs requests a new certificate
+    /// and CA list from the same node (`POST /join`).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub authorities: Vec<PublicKey>,
 }

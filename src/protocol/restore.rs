@@ -1,5 +1,5 @@
-//! The JSON of `/restore/…`: how a new cluster is made from a backup. These calls take the cluster secret, since a
-//! cluster that is to be restored has no admin yet.
+//! The JSON of `/restore/…`, which fills a new cluster from a backup. These calls take the cluster secret, since such a
+//! cluster has no admin yet.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -18,18 +18,18 @@ pub struct Status {
     pub cluster_name: String,
     /// The version of the cluster's tables: rows of a newer one cannot be restored into it.
     pub schema_version: u64,
-    /// What came of the backup so far; nothing where there is none.
+    /// The numbers of rows restored so far; absent if no restore has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub came: Option<Came>,
-    /// What access keys are sealed by. Nothing where the cluster has just begun.
+    /// The key that encrypts the secrets of access keys. Absent if the cluster has only just started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_key: Option<DataKey>,
 }
 
-/// The cluster's data key, for who has the cluster secret.
+/// The cluster's data key, wrapped by the cluster secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataKey {
-    /// What the cluster secret is called that opens it.
+    /// The id of the cluster secret that unwraps the key.
     pub secret: String,
     /// Base64.
     pub sealed: String,
@@ -40,7 +40,7 @@ impl DataKey {
         Self { secret: wrapped.by.to_string(), sealed: BASE64_STANDARD.encode(&wrapped.sealed) }
     }
 
-    /// Nothing where it is none.
+    /// Decodes the key; `None` if it is malformed.
     pub fn read(&self) -> Option<WrappedKey> {
         Some(WrappedKey { by: SecretId::parse(&self.secret)?, sealed: BASE64_STANDARD.decode(&self.sealed).ok()? })
     }
@@ -63,15 +63,15 @@ pub struct Came {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum State {
-    /// Nobody ever had an account.
+    /// No account has ever been created.
     New,
     Restoring,
     Restored,
-    /// It has users of its own.
+    /// The cluster has its own users.
     InUse,
 }
 
-/// `POST /restore/rows`: rows of the index, at most 200. Answered by 204.
+/// `POST /restore/rows`: at most 200 rows of the index. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rows {
@@ -85,19 +85,19 @@ pub struct Rows {
 #[serde(deny_unknown_fields)]
 pub struct Row {
     pub table: String,
-    /// Base64, as the value.
+    /// The key and the value are in Base64.
     pub key: String,
     pub value: String,
 }
 
-/// `POST /restore/missing`: which of these contents are not there yet? At most 1,000.
+/// `POST /restore/missing`: finds which of at most 1,000 contents have not been restored yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Contents {
     pub content_ids: Vec<String>,
 }
 
-/// The query of `PUT /restore/content`, whose body is the content's bytes. Answered by 204.
+/// The query of `PUT /restore/content`, whose body is the content's bytes. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
     pub backup: String,
@@ -106,7 +106,7 @@ pub struct Content {
     pub row: String,
 }
 
-/// `POST /restore/done`: puts the cluster into service, if so many came. Answered by 204.
+/// `POST /restore/done`: puts the cluster into service if the restored rows match these counts. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Done {
@@ -117,9 +117,9 @@ pub struct Done {
     pub contents: u64,
     pub versions: u64,
     pub trash: u64,
-    /// Directories with a retention of their own.
+    /// Retention rules and the rows of bucket settings.
     pub retentions: u64,
-    /// Of files and directories.
+    /// Properties of files and directories.
     pub properties: u64,
     /// Access keys whose secrets the new cluster can read.
     pub keys: u64,

@@ -1,9 +1,9 @@
-//! The JSON of how long directories keep what is below them. As in `api`: a field may be added; none changes its meaning.
+//! The JSON of retention settings. As in `api`: a field may be added; none changes its meaning.
 
 use serde::{Deserialize, Serialize};
 
-/// `POST /retention`: all three values of a directory; what is not given is said further up. Answered by 204. Unknown fields
-/// are refused: a misspelt one would take a value away.
+/// `POST /retention`: replaces all three values of a directory; an omitted value is inherited. The response is 204.
+/// Unknown fields are refused, because a misspelt one would clear a value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetRetention {
@@ -21,7 +21,7 @@ pub struct SetRetention {
     pub trash_ms: Option<u64>,
 }
 
-/// What a directory says itself; null for what it does not say.
+/// A directory's own settings; null for an inherited value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnRetention {
     pub versions_keep: Option<u32>,
@@ -29,14 +29,14 @@ pub struct OwnRetention {
     pub trash_ms: Option<u64>,
 }
 
-/// What counts.
+/// The retention values in effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retained {
     /// How many older versions of a file an update keeps; 0 for none.
     pub versions_keep: u32,
-    /// For how long; 0 for not at all.
+    /// How long old versions are retained; 0 disables them.
     pub versions_ms: u64,
-    /// For how long what was deleted can be had back; 0 for not at all.
+    /// How long deleted entries stay in the trash; 0 disables the trash.
     pub trash_ms: u64,
 }
 
@@ -47,17 +47,17 @@ impl Retained {
     }
 }
 
-/// For how long something is kept.
+/// An entry's own and effective retention settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     pub file_id: u64,
     pub path: String,
     pub own: OwnRetention,
-    /// For a file, or for what is in a directory.
+    /// The values that apply to a file, or to a directory's children.
     pub effective: Retained,
 }
 
-/// The directories of a tree with values of their own, in the order of their paths.
+/// The directories of a tree that have their own settings, sorted by path.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retentions {
     pub directories: Vec<Retention>,

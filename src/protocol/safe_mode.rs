@@ -66,7 +66,7 @@ pub const LOG_POSITION: &str = "ringmaster-log-position";
 /// The value of [`LOG_POSITION`] when a node takes back copies of a write of its own, which no rewound index can affect.
 pub const OWN_COPIES: &str = "none";
 
-/// How far the directory's log has come: the body and the response of a file server's `POST /log-position`.
+/// A position in the directory's log: the body and the response of a file server's `POST /log-position`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LogPosition {

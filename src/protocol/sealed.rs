@@ -1,10 +1,11 @@
-//! Secrets that a node has to read again, sealed (AES-256-GCM).
+//! Encrypts the secrets that a node must be able to read again (AES-256-GCM).
 //!
-//! Passwords and login tokens are stored as hashes. The secret key of a program cannot be: a client of S3 signs with it and
-//! sends the signature alone, so whoever checks that has to have the secret itself. What is stored opens for who has the
-//! cluster's data key, and under the access key that it was sealed for.
+//! Passwords and login tokens are stored as hashes. An access key's secret cannot be, because S3 clients send only a
+//! signature, and verifying that needs the secret itself. It is encrypted with the cluster's data key and bound to its
+//! access key.
 //!
-//! The data key is stored as well, wrapped by the cluster secret. So when that one changes, one row is sealed anew.
+//! The data key is stored too, wrapped by the cluster secret. A rotation of that secret therefore re-encrypts only one
+//! row.
 
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 
@@ -13,35 +14,35 @@ use super::secret::ClusterSecret;
 use ringmaster_types::AccessKey;
 use ringmaster_types::WrappedKey;
 
-/// Random bytes that each sealing takes.
+/// The number of random bytes that each encryption needs.
 pub const SEAL_BYTES: usize = NONCE_LEN;
 
 const SECRETS: &str = "sealed secrets";
 const DATA_KEY: &str = "data key";
 
-/// The secret of an access key, as it is stored.
+/// Encrypts the secret of an access key for storage.
 pub fn seal(data_key: &ClusterSecret, access_key: AccessKey, secret: &str, random: [u8; SEAL_BYTES]) -> Vec<u8> {
     close(data_key, SECRETS, &access_key.0.to_be_bytes(), secret.as_bytes(), random)
 }
 
-/// Nothing where it was sealed under another data key, or for another access key.
+/// Decrypts a secret. `None` if it was sealed under another data key, or for another access key.
 pub fn unseal(data_key: &ClusterSecret, access_key: AccessKey, sealed: &[u8]) -> Option<String> {
     String::from_utf8(open(data_key, SECRETS, &access_key.0.to_be_bytes(), sealed)?).ok()
 }
 
-/// The data key, as it is stored.
+/// Encrypts the data key for storage.
 pub fn wrap(secret: &ClusterSecret, data_key: &ClusterSecret, random: [u8; SEAL_BYTES]) -> WrappedKey {
     WrappedKey { by: secret.id(), sealed: close(secret, DATA_KEY, &[], data_key.bytes(), random) }
 }
 
-/// Nothing where none of the keys has wrapped it.
+/// Decrypts the data key. `None` if no key of the ring has wrapped it.
 pub fn unwrap(ring: &KeyRing, wrapped: &WrappedKey) -> Option<ClusterSecret> {
     let data_key = open(ring.find(wrapped.by)?, DATA_KEY, &[], &wrapped.sealed)?;
     Some(ClusterSecret::from_bytes(data_key.try_into().ok()?))
 }
 
 /// # Panics
-/// Never: the key has the length of the cipher's, and nothing here is near its bounds.
+/// Never: the key has the cipher's length, and the input is far below its limits.
 fn close(by: &ClusterSecret, purpose: &str, bound_to: &[u8], secret: &[u8], random: [u8; SEAL_BYTES]) -> Vec<u8> {
     let mut sealed = secret.to_vec();
     key(by, purpose)
@@ -83,7 +84,7 @@ mod tests {
         assert_eq!(unseal(&cluster(1), AccessKey(7), &sealed[..5]), None);
     }
 
-    /// What is stored is read by later programs.
+    /// Later releases must be able to read stored secrets.
     #[test]
     fn the_form_never_changes() {
         let sealed = seal(&ClusterSecret::from_bytes([5; 32]), AccessKey(7), "secret", [9; SEAL_BYTES]);

@@ -1,8 +1,9 @@
-//! A secret of 256 bits, and what follows from it.
+//! A 256-bit secret, and the keys and MACs derived from it.
 //!
-//! There are two of this kind. The *cluster secret* stands in a file at each directory node (`key_ring`), and says who is who
-//! between machines. The *data key* is random and stands in the replicated state, wrapped by the cluster secret (`sealed`):
-//! from it follow tickets, lock tokens, sealed secrets and whatever else must outlive a change of the cluster secret.
+//! There are two such secrets. The *cluster secret* is in a file on each directory node (`key_ring`), and authenticates
+//! machines to each other. The *data key* is random and is stored in the replicated state, wrapped by the cluster
+//! secret (`sealed`). Tickets, lock tokens, sealed secrets and everything else that must survive a rotation derive from
+//! the data key.
 
 use std::fmt;
 
@@ -23,7 +24,7 @@ impl ClusterSecret {
     }
 
     /// # Errors
-    /// When the text is not 64 hexadecimal digits (white space around them is passed over).
+    /// When the text is not 64 hexadecimal digits. Surrounding white space is ignored.
     pub fn parse(text: &str) -> anyhow::Result<Self> {
         let mut bytes = [0; 32];
         if hex::decode_to_slice(text.trim(), &mut bytes).is_err() {
@@ -39,19 +40,19 @@ impl ClusterSecret {
         &self.0
     }
 
-    /// As it is written.
+    /// The secret in hexadecimal, as in its file.
     #[doc(hidden)]
     pub fn text(&self) -> String {
         hex::encode(self.0)
     }
 
-    /// What it is called where it must not be shown.
+    /// An identifier that can be shown without revealing the secret.
     pub fn id(&self) -> SecretId {
         let id = self.derive("id");
         SecretId(id.first_chunk().copied().map_or(0, u64::from_be_bytes))
     }
 
-    /// A key for one purpose (HKDF-SHA-256, RFC 5869). Who has it knows nothing of the others.
+    /// Derives a key for one purpose (HKDF-SHA-256, RFC 5869). It reveals nothing about the keys for other purposes.
     ///
     /// # Panics
     /// Never: HKDF gives up to 8,160 bytes.
@@ -76,7 +77,7 @@ impl ClusterSecret {
         mac.finalize().into_bytes().into()
     }
 
-    /// Whether `mac` is the one of `label` and `parts`, in constant time.
+    /// Verifies the MAC of `label` and `parts` in constant time.
     pub fn verify(&self, label: &str, parts: &[&[u8]], mac: &[u8]) -> bool {
         self.mac(label, parts).ct_eq(mac).into()
     }

@@ -1,7 +1,7 @@
-//! The setup code: what the first account of a cluster is made with, and who proves thereby that the cluster is theirs.
+//! The setup code, which proves ownership of a new cluster and creates its first account.
 //!
-//! It follows from the cluster secret, so each node shows the same one, nothing has to be stored or agreed on, and whoever
-//! has the secret can work it out. Twenty letters and digits of Crockford's alphabet have 100 bits: nobody guesses them.
+//! It is derived from the cluster secret, so every node shows the same code, nothing is stored, and any holder of the
+//! secret can compute it. Its twenty symbols of Crockford's alphabet have 100 bits, too many to guess.
 
 use std::fmt;
 
@@ -10,12 +10,12 @@ use subtle::ConstantTimeEq as _;
 use super::secret::ClusterSecret;
 
 const LABEL: &str = "setup code";
-/// Without those that are read for others: I, L, O, U.
+/// Omits the easily confused letters I, L, O and U.
 const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 const LENGTH: usize = 20;
 const GROUP: usize = 5;
 
-/// What the first start of a cluster shows. `Debug` does not.
+/// The code that a cluster prints at its first start. `Debug` hides it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SetupCode([u8; LENGTH]);
 
@@ -24,12 +24,12 @@ impl SetupCode {
         Self::from_mac(&secret.mac(LABEL, &[]))
     }
 
-    /// One of the same form, for another purpose.
+    /// Builds a code in the same format from any MAC.
     pub fn from_mac(mac: &[u8; 32]) -> Self {
         Self(std::array::from_fn(|at| ALPHABET[usize::from(mac[at] & 31)]))
     }
 
-    /// A code of this form as a person writes it; nothing where the text is none.
+    /// Parses a code as a person types it; `None` if it is malformed.
     pub fn read(text: &str) -> Option<Self> {
         written(text)
             .as_slice()
@@ -39,7 +39,8 @@ impl SetupCode {
             .map(Self)
     }
 
-    /// Whether a person means this code: small letters, spaces and dashes do not matter, nor an O for a 0. In constant time.
+    /// Compares typed text with this code in constant time. Case, spaces and dashes are ignored; O reads as 0, and I
+    /// and L as 1.
     pub fn is(&self, text: &str) -> bool {
         let read = written(text);
         read.len() == LENGTH && bool::from(self.0.as_slice().ct_eq(&read))

@@ -1,4 +1,4 @@
-//! Who may do what with whose files.
+//! The JSON of the sharing endpoints.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,27 +28,27 @@ pub struct Unshare {
     pub username: String,
 }
 
-/// What one user may do with an entry, or all members of a group, because it or a directory above it was shared.
+/// A user's or group's permission on an entry, from a share of the entry or of an ancestor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShareInfo {
-    /// The group's name, where it was shared with one.
+    /// The name of the user or group.
     pub username: String,
     pub group: bool,
     pub permission: SharePermission,
-    /// What was shared.
+    /// The shared entry.
     pub file_id: u64,
     pub path: String,
-    /// The user has not accepted it yet.
+    /// The user has not accepted the share yet.
     pub waits: bool,
 }
 
-/// What a stranger has shared, and the caller has not answered.
+/// A share that the caller has neither accepted nor declined.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitingShare {
     pub file_id: u64,
-    /// The username of who shares it.
+    /// The owner's username.
     pub owner: String,
-    /// Empty where it is all that the owner has.
+    /// Empty for the owner's root.
     pub name: String,
     /// In bytes; null for a directory.
     pub size: Option<u64>,
@@ -61,16 +61,16 @@ pub struct WaitingShares {
     pub shares: Vec<WaitingShare>,
 }
 
-/// `POST /shares/answer`. Answered by 204.
+/// `POST /shares/answer`. The response is 204.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AnswerShare {
     pub file_id: u64,
-    /// Without this it is declined, and the one who shares it may share it again.
+    /// False declines the share. The owner may then offer it again.
     pub accept: bool,
 }
 
-/// `GET /share`: by what is shared of the entry itself first.
+/// `GET /share`: the shares of the entry itself, then those of its ancestors.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shares {
     pub shares: Vec<ShareInfo>,
@@ -79,7 +79,7 @@ pub struct Shares {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Granted {
     pub file_id: u64,
-    /// The group's name, where it was shared with one.
+    /// The name of the user or group.
     pub username: String,
     pub group: bool,
     pub permission: SharePermission,

@@ -1,23 +1,23 @@
-//! Names as people may see them.
+//! Escapes invisible characters in names for display.
 //!
-//! A name is whatever its maker has written. Some letters are not seen and change what is: one turns the rest around, so that
-//! `invoice\u{202e}fdp.exe` looks as if it ended in `pdf`, another stands between two letters and makes two names that look
-//! the same. Wherever a name is for people to read, these are written out. The page has the same list (`base/hidden.js`).
+//! Users choose names freely, and invisible characters can disguise them. A direction override makes
+//! `invoice\u{202e}fdp.exe` appear to end in `pdf`, and a zero-width character makes two names look the same. The web
+//! page has the same list of characters (`base/hidden.js`).
 
 use std::borrow::Cow;
 
-/// A name with what cannot be seen written out.
+/// Escapes control and invisible characters.
 pub fn shown(name: &str) -> Cow<'_, str> {
     written_out(name, char::is_control, |char, out| out.extend(char.escape_default()))
 }
 
-/// The same for lines of text that may have names in them: the ends of lines stay.
+/// As `escape_name`, but keeps line feeds and tabs.
 pub fn shown_lines(text: &str) -> Cow<'_, str> {
     let moves = |char: char| char.is_control() && !matches!(char, '\n' | '\t');
     written_out(text, moves, |char, out| out.extend(char.escape_default()))
 }
 
-/// The same for JSON, which says the same then: such letters are in its texts alone.
+/// Escapes invisible characters in JSON. They occur only in strings, so the value is unchanged.
 pub fn shown_json(json: &str) -> Cow<'_, str> {
     written_out(
         json,
@@ -31,7 +31,7 @@ pub fn shown_json(json: &str) -> Cow<'_, str> {
 }
 
 fn written_out(text: &str, is_control: impl Fn(char) -> bool, write: impl Fn(char, &mut String)) -> Cow<'_, str> {
-    // What stands before `done` is in `out`.
+    // `out` holds the text before the offset `copied`.
     let (mut out, mut done, mut before) = (String::new(), 0, ' ');
     for (at, char) in text.char_indices() {
         if is_control(char) || is_hidden(char, before) {
@@ -48,10 +48,10 @@ fn written_out(text: &str, is_control: impl Fn(char) -> bool, write: impl Fn(cha
     out.into()
 }
 
-/// Whether a letter is not seen, or changes the direction of others. `before` is the one that it follows.
+/// Whether a character is invisible or changes the text direction. `before` is the preceding character.
 fn is_hidden(char: char, before: char) -> bool {
     match char {
-        // Joiners make one sign of several in emoji, and are a part of how Arabic and Indian scripts are written.
+        // Joiners combine emoji, and are a normal part of Arabic and Indic scripts.
         '\u{200c}' | '\u{200d}' => !is_joined(before),
         '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}' | '\u{200e}'
         | '\u{200f}' => true,

@@ -1,8 +1,7 @@
-//! A login by an issuer that is under way, as its browser carries it from node to node.
+//! The state of an OpenID Connect login in progress, which the browser carries in an encrypted cookie.
 //!
-//! Nothing of it is stored: whichever node the browser comes back to opens what another one has sealed. The cookie is the
-//! browser's proof that it has begun the login itself, so that nobody can log somebody else's browser in as himself. What goes
-//! to the issuer and has to come back follows from one random number, which stands in the cookie alone.
+//! Nothing is stored, so the browser may return to any node. The cookie proves that this browser began the login, which
+//! prevents login CSRF. The state, nonce and PKCE verifier derive from one random seed that only the cookie contains.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -13,38 +12,39 @@ use super::secret::ClusterSecret;
 
 /// The name of the cookie.
 pub const COOKIE: &str = "ringmaster-sign-in";
-/// How long somebody may take at the issuer, in milliseconds.
+/// The time allowed for logging in at the identity provider, in milliseconds.
 pub const LIFETIME_MS: u64 = 10 * 60 * 1000;
-/// The longest code that an issuer may give, in bytes: a browser keeps cookies of 4,096 bytes.
+/// The longest accepted authorization code, in bytes. Browsers limit a cookie to 4,096 bytes.
 pub const LONGEST_CODE: usize = 2048;
-/// Random bytes that each sealing takes.
+/// The number of random bytes that each encryption needs.
 pub const SEAL_BYTES: usize = SALT + NONCE_LEN;
-/// Each cookie has a key of its own: strangers have as many made as they like, more than one key may seal.
+/// Each cookie has its own salted key, because unauthenticated clients can request more cookies than one key may safely
+/// encrypt.
 const SALT: usize = 16;
 
-/// What the cookie has.
+/// The contents of the cookie.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignIn {
     seed: [u8; 32],
-    /// Where the issuer sends the browser back to.
+    /// The URL to which the provider redirects the browser.
     pub redirect_uri: String,
-    /// By the time that the nodes agree on, in milliseconds since 1970.
+    /// The expiry time, in milliseconds since 1970 by the cluster's agreed time.
     ends_ms: u64,
     pub came: Came,
-    /// The provider's error, with [`Came::Refused`]. Nodes of earlier releases ignore it.
+    /// The provider's error, if it refused the login. Nodes of earlier releases ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     refusal: Option<String>,
 }
 
-/// What the browser has brought from the issuer.
+/// The result with which the browser returned from the identity provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Came {
     #[default]
     Nothing,
     Code(String),
-    /// The issuer has let nobody in.
+    /// The provider refused the login.
     Refused,
-    /// The issuer could not be asked.
+    /// The provider was unreachable.
     Unavailable,
 }
 
@@ -53,7 +53,8 @@ impl SignIn {
         Self { seed, redirect_uri, ends_ms: now_ms.saturating_add(LIFETIME_MS), came: Came::Nothing, refusal: None }
     }
 
-    /// Records that the provider refused the login. `reason` must be at most half of [`LONGEST_CODE`] to fit the cookie.
+    /// Records that the provider refused the login. `reason` must be at most half of `MAX_CODE_BYTES` to fit the
+    /// cookie.
     pub fn refuse(&mut self, reason: Option<String>) {
         self.came = Came::Refused;
         self.refusal = reason;
@@ -64,17 +65,18 @@ impl SignIn {
         self.refusal.as_deref()
     }
 
-    /// By which the browser's return is known to be the one of this login.
+    /// The `state` parameter, which ties the callback to this login.
     pub fn state(&self, cluster: &ClusterSecret) -> String {
         self.derived(cluster, "sign-in state")
     }
 
-    /// By which the issuer's token is known to answer this login.
+    /// The `nonce` parameter, which ties the provider's token to this login.
     pub fn nonce(&self, cluster: &ClusterSecret) -> String {
         self.derived(cluster, "sign-in nonce")
     }
 
-    /// By which the issuer knows that who redeems the code is who has begun (PKCE, RFC 7636).
+    /// The PKCE verifier (RFC 7636), which proves to the provider that the code is redeemed by the client that began
+    /// the login.
     pub fn verifier(&self, cluster: &ClusterSecret) -> String {
         self.derived(cluster, "sign-in verifier")
     }
@@ -86,7 +88,7 @@ impl SignIn {
     /// The cookie's value.
     ///
     /// # Panics
-    /// Never: the key has the length of the cipher's, and nothing here is near its bounds.
+    /// Never: the key has the cipher's length, and the input is far below its limits.
     pub fn seal(&self, cluster: &ClusterSecret, random: [u8; SEAL_BYTES]) -> String {
         let mut sealed = serde_json::to_vec(self).expect("texts and numbers are JSON");
         let (salt, nonce) = random.split_first_chunk::<SALT>().expect("it is longer");
@@ -97,7 +99,7 @@ impl SignIn {
         URL_SAFE_NO_PAD.encode([&random[..], &sealed].concat())
     }
 
-    /// Nothing where no node of the cluster has sealed it, or it has ended.
+    /// Decrypts a cookie. `None` if it is not from this cluster or has expired.
     pub fn open(cluster: &ClusterSecret, cookie: &str, now_ms: u64) -> Option<Self> {
         let bytes = URL_SAFE_NO_PAD.decode(cookie).ok()?;
         let (salt, rest) = bytes.split_first_chunk::<SALT>()?;
@@ -134,7 +136,7 @@ mod tests {
             assert_eq!(SignIn::open(&cluster(1), &cookie[..30], 1000), None);
             assert_eq!(SignIn::open(&cluster(1), &cookie.replace('C', "D"), 1000).is_some(), !cookie.contains('C'));
         }
-        // What one of them says tells nothing of the others.
+        // The state, nonce and verifier are independent of each other.
         let told = [begun.state(&cluster(1)), begun.nonce(&cluster(1)), begun.verifier(&cluster(1))];
         assert!(told[0] != told[1] && told[1] != told[2] && told.iter().all(|text| text.len() == 43));
         assert_eq!(begun.state(&cluster(1)), come.state(&cluster(1)));

@@ -1,4 +1,4 @@
-//! Ed25519 signatures (RFC 8032): what one machine says and all others can check.
+//! Ed25519 signatures (RFC 8032).
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use ringmaster_types::PublicKey;
 /// Bytes of a signature.
 pub const SIGNATURE_BYTES: usize = 64;
 
-/// A key that signs. Cheap to clone; it is never shown.
+/// A private key. Cheap to clone; `Debug` shows only the public key.
 #[derive(Clone)]
 pub struct SigningKey(Arc<Ed25519KeyPair>);
 
 impl SigningKey {
     /// # Panics
-    /// Never: every 32 bytes are a seed.
+    /// Never: any 32 bytes are a valid seed.
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(Arc::new(Ed25519KeyPair::from_seed_unchecked(seed).expect("32 bytes are a seed")))
     }
@@ -40,7 +40,7 @@ impl fmt::Debug for SigningKey {
     }
 }
 
-/// Whether who has the private half of `key` has signed `message`.
+/// Whether `signature` is a valid signature of `message` under `key`.
 pub fn verify(key: PublicKey, message: &[u8], signature: &[u8]) -> bool {
     UnparsedPublicKey::new(&ED25519, &key.0).verify(message, signature).is_ok()
 }

@@ -1,4 +1,4 @@
-//! Whatever comes as JSON or as a short text, from users, from members and from nodes, meets bytes that nobody should send.
+//! Fuzzes the parsers of JSON messages and short texts from users, members and nodes.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -11,7 +11,7 @@ use super::{retention, setup, sharing, uploads, versions};
 use ringmaster_testkit::fuzz::{try_bytes, try_text};
 use ringmaster_types::{BlobId, FilePath};
 
-/// Reads one kind of message, and says whether it is one. What is written of it is read as the same again.
+/// Parses one message type, and returns whether the input is valid. A valid message must survive a round trip.
 type Reader = fn(&[u8]) -> bool;
 
 fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
@@ -125,7 +125,7 @@ fn bodies_of_requests_that_are_bent() {
 
 const UUID: &str = "0123456789abcdef0123456789abcdef";
 
-/// Messages between members, and answers of nodes to clients.
+/// Messages between members, and responses from nodes to clients.
 fn messages() -> Vec<(String, Reader)> {
     let digest = UUID.repeat(2);
     let copy = format!(r#"{{"copy_id":"{UUID}","size":3,"sha256":"{digest}","stored_at_wall_ms":9}}"#);

@@ -1,14 +1,14 @@
-//! Tickets: a part of a url that stands for the `Authorization` header where a client cannot send one.
+//! Tickets: signed URL parameters that replace the `Authorization` header where a client cannot send one.
 //!
-//! An *upload's* ticket is what a follower puts into the `Location` of a 307, so that the leader takes the redirected upload
-//! without the header: curl, reqwest, python-requests and browsers all drop it when host or port changes.
-//! It lets its bearer send one kind of request for thirty seconds (and for as long as the clocks of the two nodes may
-//! be apart, because nobody knows by how much they are): this method, path, query, length and these
-//! headers, as this user. The ticket serves as the idempotency key of a request that has none, so it has one effect
-//! however often it is used, and the query that it signs carries the digests of the body.
+//! A follower puts an *upload* ticket into the `Location` of a 307 to the leader, because curl, reqwest,
+//! python-requests and browsers all drop the header when the host or port changes. The ticket fixes the user, method,
+//! path, query, length and some headers. It is valid for thirty seconds, plus the tolerance for the unknown clock
+//! difference between the two nodes. It serves as the idempotency key of a request that has none, so reuse has no
+//! further effect, and the signed query carries the digests of the body.
 //!
-//! A *read's* ticket is for what a browser fetches by itself: downloads, images, sound and film. It holds for one version
-//! of one file, or for the archive of one directory, at any node, for as long as the session that it was made from: a film is fetched piece by piece for hours.
+//! A *read* ticket is for URLs that a browser fetches by itself: downloads, images, audio and video. It is valid at any
+//! node, for one version of one file or the archive of one directory. It lasts as long as its session, because a video
+//! may be fetched in ranges for hours.
 //!
 //! Its text is base64url (no padding) of
 //!
@@ -21,9 +21,9 @@
 //! | 8 | when the ticket ends, likewise |
 //! | 32 | HMAC-SHA-256 of all of these and of the scope |
 //!
-//! The query goes into the mac as the list of its decoded pairs, in the order sent, and not as raw text: an HTTP client
-//! may spell the `Location` anew (`%7E` as `~`), and what the leader acts upon is the decoded pairs. The header values
-//! go in as themselves; only the mac of them is in the ticket.
+//! The MAC covers the query as its decoded pairs, in the order sent, and not as raw text: an HTTP client may re-encode
+//! the `Location` (`%7E` as `~`), and the leader acts on the decoded pairs. Header values are covered verbatim, and are
+//! not stored in the ticket.
 
 use std::fmt;
 
@@ -33,29 +33,28 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use super::secret::ClusterSecret;
 use ringmaster_types::UserId;
 
-/// For how long an upload's ticket holds, in milliseconds.
+/// The lifetime of an upload ticket, in milliseconds.
 pub const LIFETIME_MS: u64 = 30_000;
-/// By how much the clocks of the node that made a ticket and of the one that reads it may be apart, either way. A ticket
-/// that ends later than this allows is refused: no node made it.
+/// The tolerated clock difference between the issuing and the verifying node, in either direction. A ticket that
+/// expires later than this allows is refused, because no node can have issued it.
 pub const CLOCK_TOLERANCE_MS: u64 = 5 * 60 * 1000;
-/// The query parameter that carries it.
+/// The query parameter that carries a ticket.
 pub const PARAMETER: &str = "ticket";
 
 const LABEL: &str = "ticket";
 const LAYOUT: u8 = 2;
-/// How a session is called.
 const MARK: usize = 16;
 const CLEAR: usize = 1 + 8 + MARK + 2 * 8;
 const LENGTH: usize = CLEAR + 32;
 
-/// What a ticket holds for. Every header value is there as sent, one item for each header line.
+/// The request for which a ticket is valid. Header values are as sent, one item per header line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TicketScope<'a> {
     pub method: &'a str,
     pub path: &'a str,
-    /// The query as sent. A `ticket` parameter in it is passed over.
+    /// The query as sent. A `ticket` parameter in it is ignored.
     pub query: &'a str,
-    /// Nothing for a chunked body.
+    /// `None` for a chunked body.
     pub content_length: Option<u64>,
     pub idempotency_key: Vec<&'a [u8]>,
     pub lock_token: Vec<&'a [u8]>,
@@ -63,18 +62,17 @@ pub struct TicketScope<'a> {
     pub if_none_match: Vec<&'a [u8]>,
 }
 
-/// Who the bearer of a ticket is.
+/// The user and session that a ticket stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TicketHolder {
     pub user_id: UserId,
-    /// The session that the ticket was made from: whoever redeems the ticket asks whether it still holds.
+    /// The id of the issuing session. The node that accepts the ticket checks that the session is still valid.
     pub session: [u8; MARK],
-    /// When the session ends that the ticket was made from, in milliseconds since the Unix epoch. The ticket does not
-    /// outlive it.
+    /// When that session expires, in milliseconds since the Unix epoch. The ticket does not outlive it.
     pub session_ends_ms: u64,
 }
 
-/// Why a ticket is not taken.
+/// Why a ticket is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TicketError {
     #[error("this request does not accept a ticket: log in and send it with an Authorization header")]
@@ -95,11 +93,10 @@ pub enum TicketError {
 pub struct Ticket(String);
 
 impl Ticket {
-    /// A ticket for `holder` to send what `scope` says, for as long as such a ticket holds. `now_ms` is the time that the
-    /// nodes agree on.
+    /// Issues a ticket that lets `holder` send the request in `scope`. `now_ms` is the cluster's agreed time.
     ///
     /// # Errors
-    /// When there are no tickets for such requests.
+    /// When this kind of request does not accept tickets.
     pub fn mint(
         secret: &ClusterSecret,
         holder: TicketHolder,
@@ -119,10 +116,10 @@ impl Ticket {
         Ok(Self(URL_SAFE_NO_PAD.encode(bytes)))
     }
 
-    /// Whose request this is. `now_ms` is the time that the nodes agree on.
+    /// Verifies a ticket and returns its holder. `now_ms` is the cluster's agreed time.
     ///
     /// # Errors
-    /// When the ticket is none, has expired, or was made for another request.
+    /// When the ticket is malformed, has expired, or was issued for another request.
     pub fn verify(
         secret: &ClusterSecret,
         text: &str,
@@ -182,13 +179,14 @@ fn is_ticket(pair: &str) -> bool {
 }
 
 impl<'a> TicketScope<'a> {
-    /// Of a read at that path, with this query. Its headers may be any: they choose among the bytes that the ticket is for.
+    /// The scope of a read. Its headers are unrestricted, because they only select among the bytes that the ticket
+    /// covers.
     pub fn read(path: &'a str, query: &'a str) -> Self {
         Self { method: "GET", path, query, ..Self::default() }
     }
 
-    /// For how long a ticket for this holds, while its session does. There are none but for uploads and reads: whatever else
-    /// a stolen one could do, it can do nothing with another method or path.
+    /// The lifetime of a ticket for this request, before it is capped by the session's. Only uploads and reads accept
+    /// tickets, which limits the use of a stolen one.
     fn lifetime_ms(&self) -> Result<u64, TicketError> {
         match (self.method, self.path) {
             ("PUT" | "POST", "/write" | "/update") => Ok(LIFETIME_MS),
@@ -197,8 +195,8 @@ impl<'a> TicketScope<'a> {
         }
     }
 
-    /// Calls `run` with the parts of the mac. Each list goes in behind its length, so that a value cannot pass from one
-    /// list into the next.
+    /// Calls `run` with the inputs of the MAC. Each list is prefixed with its length, so that a value cannot move from
+    /// one list into the next.
     fn with_parts<T>(&self, clear: &[u8], run: impl FnOnce(&[&[u8]]) -> T) -> T {
         let pairs: Vec<_> =
             url::form_urlencoded::parse(self.query.as_bytes()).filter(|(name, _)| name != PARAMETER).collect();

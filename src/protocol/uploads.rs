@@ -1,11 +1,11 @@
-//! Uploads in several requests: the headers of tus 1.0.0, and the JSON beside it. As in `api`: a field may be added; none
-//! changes its meaning.
+//! Resumable and multipart uploads: the headers of tus 1.0.0, and the related JSON. As in `api`: a field may be added;
+//! none changes its meaning.
 
 use serde::{Deserialize, Serialize};
 
 use super::api::{FileName, ReplicaInfo};
 
-/// The version of tus that is spoken.
+/// The supported version of tus.
 pub const VERSION: &str = "1.0.0";
 pub const RESUMABLE: &str = "tus-resumable";
 pub const SUPPORTED: &str = "tus-version";
@@ -16,9 +16,9 @@ pub const LENGTH: &str = "upload-length";
 pub const DEFER_LENGTH: &str = "upload-defer-length";
 pub const METADATA: &str = "upload-metadata";
 pub const EXPIRES: &str = "upload-expires";
-/// What the body of a `PATCH` is.
+/// The content type of a `PATCH`.
 pub const OFFSET_OCTETS: &str = "application/offset+octet-stream";
-/// The file that an upload has become.
+/// The header with the id of the file that an upload has become.
 pub const FILE_ID: &str = "ringmaster-file-id";
 /// In the response to `HEAD`: the node accepts extents of up to this size with [`HASH_STATE`].
 pub const EXTENT_BYTES: &str = "ringmaster-extent-bytes";
@@ -26,7 +26,7 @@ pub const EXTENT_BYTES: &str = "ringmaster-extent-bytes";
 /// as 64 hexadecimal digits.
 pub const HASH_STATE: &str = "ringmaster-hash-state";
 
-/// The query of `POST /uploads`: what the upload is to become. What is not given may stand in `Upload-Metadata`.
+/// The query of `POST /uploads`: the upload's destination. Omitted fields may be sent in `Upload-Metadata`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Target {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,7 +35,7 @@ pub struct Target {
     pub path: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The next version of a file that is there, rather than a new file.
+    /// Writes the next version of an existing file instead of a new file.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub update: bool,
 }
@@ -46,28 +46,28 @@ impl Target {
     }
 }
 
-/// An upload that has not come to its end.
+/// An unfinished upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UploadInfo {
     pub upload_id: String,
     /// The next byte to be sent.
     pub offset: u64,
-    /// The size of the whole; null where it is not known yet.
+    /// The total size; null if it is not known yet.
     pub length: Option<u64>,
-    /// How many of the bytes are stored in extents…
+    /// The number of bytes that are stored in extents.
     pub stored: u64,
-    /// …and their SHA-256: whoever goes on with a file of its own compares this first.
+    /// The SHA-256 of the stored bytes. A client compares it with its local file before it resumes.
     pub sha256: String,
     pub content_type: String,
-    /// Where it is to be a new file, or whose next version it is to be.
+    /// The destination: the path of a new file, or the file to update.
     pub path: Option<String>,
     pub owner: Option<String>,
     pub file_id: Option<u64>,
-    /// It is to be the next version of a file that is there.
+    /// The upload becomes the next version of an existing file.
     pub update: bool,
-    /// How many parts it has, where it comes in parts; `offset` is what they come to.
+    /// The number of parts of a multipart upload. `offset` is then their total size.
     pub parts: Option<u64>,
-    /// It is a large part of that upload, on its way.
+    /// If this upload carries a large part, the id of its multipart upload.
     pub part_of: Option<String>,
     pub expires_at: String,
 }
@@ -79,7 +79,8 @@ pub struct Uploads {
     pub next_cursor: Option<String>,
 }
 
-/// `POST /uploads/finish`: what has all its bytes becomes a file, another one than it was begun for where one is named.
+/// `POST /uploads/finish`: turns a fully received upload into a file. A destination given here overrides the original
+/// one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Finish {
@@ -96,7 +97,7 @@ pub struct Finish {
     pub lock_token: Option<String>,
 }
 
-/// `POST /uploads/parts`: begins an upload in parts. What it is to become is named as for `POST /uploads`.
+/// `POST /uploads/parts`: begins a multipart upload. The destination is given as for `POST /uploads`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct BeginParts {
@@ -114,18 +115,18 @@ pub struct BeginParts {
     pub lock_token: Option<String>,
 }
 
-/// An upload in parts that has not come to its end.
+/// An unfinished multipart upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartsInfo {
     pub upload_id: String,
-    /// How many there are that are not put together yet.
+    /// The number of parts that have not been assembled yet.
     pub parts: u64,
-    /// Of all of them.
+    /// The total size of all parts.
     pub bytes: u64,
-    /// It is being completed: nothing becomes of it but what the list of parts says.
+    /// The upload is being completed, so its list of parts is final.
     pub completing: bool,
     pub content_type: String,
-    /// Where it is to be a new file, or whose next version it is to be.
+    /// The destination: the path of a new file, or the file to update.
     pub path: Option<String>,
     pub owner: Option<String>,
     pub file_id: Option<u64>,
@@ -133,17 +134,17 @@ pub struct PartsInfo {
     pub expires_at: String,
 }
 
-/// One part: the answer to `PUT /uploads/parts/{upload_id}`, and a row of the list.
+/// One part: the response to `PUT /uploads/parts/{upload_id}`, and an item of the listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartInfo {
     pub part: u32,
     pub size: u64,
     pub sha256: String,
-    /// In the list alone.
+    /// Present only in the listing.
     pub put_at: Option<String>,
 }
 
-/// `GET /uploads/parts/{upload_id}`, in the order of their numbers.
+/// `GET /uploads/parts/{upload_id}`: a page of parts, sorted by number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PartsPage {
     pub upload: PartsInfo,
@@ -151,16 +152,17 @@ pub struct PartsPage {
     pub next_cursor: Option<String>,
 }
 
-/// A part as a list names it.
+/// A part in a completion request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NamedPart {
     pub part: u32,
-    /// What the part was answered with.
+    /// The digest from the response to the part's upload.
     pub sha256: String,
 }
 
-/// `POST /uploads/parts/{upload_id}/complete`: a file of these parts; another one than it was begun for where one is named.
+/// `POST /uploads/parts/{upload_id}/complete`: assembles these parts into a file. A destination given here overrides
+/// the original one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CompleteParts {

@@ -1,5 +1,4 @@
-//! The JSON of what files were, of the trash, and of how much there is. As in `api`: a field may be added; none changes its
-//! meaning.
+//! The JSON of reads, versions, the trash and quotas. As in `api`: a field may be added; none changes its meaning.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,10 +13,10 @@ pub struct ReadName {
     pub path: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// An older version; the present one where it is not given.
+    /// The version to read; the current one by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// The name under which a browser is to keep the file, rather than show it.
+    /// Makes a browser save the file under this name instead of displaying it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub download: Option<String>,
 }
@@ -31,15 +30,15 @@ pub struct ZipName {
     pub path: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// What of the directory, by names with `/` between them; all of it where it is not given.
+    /// The children to include, separated by `/`; all by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<String>,
-    /// The name under which a browser is to keep it.
+    /// The file name under which a browser saves the archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub download: Option<String>,
 }
 
-/// The body of `POST /ticket`: what is to be read by the url of its answer, without a login token.
+/// The body of `POST /ticket`: requests a URL that reads a file or directory without a login token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TicketFor {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,42 +47,42 @@ pub struct TicketFor {
     pub path: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// Of a file: an older version; the present one where it is not given.
+    /// For a file: the version to read; the current one by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u64>,
-    /// Of a directory: as [`ZipName::names`].
+    /// For a directory: the children to include, separated by `/`; all by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub names: Option<String>,
-    /// The name under which a browser is to keep it.
+    /// The file name under which a browser saves the download.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub download: Option<String>,
 }
 
-/// A way to read one version of a file, or a directory as an archive, by its url alone, at any node.
+/// A URL that reads one version of a file, or a directory as an archive, at any node and without other credentials.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadTicket {
     /// Path and query.
     pub url: String,
-    /// With the session that it was made from, which may end before.
+    /// When the issuing session expires. The ticket ends earlier if the session does.
     pub expires_at: String,
 }
 
-/// One state of a file.
+/// One version of a file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionInfo {
     pub version: u64,
     pub size: u64,
-    /// Null where the bytes came in parts.
+    /// Null if the digest is unknown, as after a multipart upload.
     pub sha256: Option<String>,
     pub content_type: String,
     /// A username.
     pub made_by: String,
     pub made_at: String,
-    /// Null for the current one.
+    /// When the version expires; null for the current version.
     pub kept_until: Option<String>,
 }
 
-/// The newest first.
+/// A page of versions, newest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Versions {
     pub versions: Vec<VersionInfo>,
@@ -100,11 +99,11 @@ pub struct RestoreVersion {
     pub lock_token: Option<String>,
 }
 
-/// What was deleted and can be had back.
+/// An entry in the trash.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrashEntry {
     pub file_id: u64,
-    /// Where it was.
+    /// The path from which the entry was deleted.
     pub path: String,
     pub kind: Kind,
     /// Null for a directory.
@@ -115,19 +114,20 @@ pub struct TrashEntry {
     pub kept_until: String,
 }
 
-/// What was deleted first comes first.
+/// A page of the trash, in order of deletion, oldest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Trash {
     pub entries: Vec<TrashEntry>,
     pub next_cursor: Option<String>,
 }
 
-/// `POST /trash/restore`. Unknown fields are refused here and in [`EmptyTrash`]: a misspelt one would mean something else.
+/// `POST /trash/restore`. Unknown fields are refused here and in `POST /trash/empty`, because a misspelt one would
+/// change the meaning.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct RestoreTrashed {
     pub file_id: u64,
-    /// Where it was, if it is not given.
+    /// The destination; the original path by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
@@ -142,9 +142,9 @@ pub struct EmptyTrash {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Emptied {
-    /// Entries that are gone for good, each with all that was below it.
+    /// The number of entries that were permanently deleted, each with its subtree.
     pub removed: u64,
-    /// There are more: one call takes a hundred.
+    /// More entries remain: one call removes at most 100.
     pub more: bool,
 }
 
@@ -154,15 +154,15 @@ pub struct Copy {
     #[serde(flatten)]
     pub file: FileName,
     pub to: String,
-    /// In whose tree; the caller's where it is not given.
+    /// The owner of the destination tree; the caller by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_owner: Option<String>,
-    /// A file that is there gets its next version.
+    /// An existing file at the destination gets a new version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace: bool,
 }
 
-/// What a user has, old versions and the trash with it, and may have; 0 for any number.
+/// A user's usage, including old versions and the trash, and quota. A limit of 0 means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
     pub bytes: u64,
@@ -179,29 +179,29 @@ pub struct UserInfo {
     pub admin: bool,
     pub created_at: String,
     pub usage: Usage,
-    /// The user's own bound; null where the policy's holds.
+    /// The user's own limit; null if the policy's applies.
     pub max_bytes: Option<u64>,
     pub max_files: Option<u64>,
     #[serde(default)]
     pub disabled: bool,
-    /// Who gets what it had, where it is being removed.
+    /// While the account is being removed, the user who receives its files.
     #[serde(default)]
     pub heir: Option<String>,
 }
 
-/// In the order in which they signed up.
+/// A page of users, in order of signup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Users {
     pub users: Vec<UserInfo>,
     pub next_cursor: Option<String>,
 }
 
-/// `POST /admin/quota`: both bounds of a user. Answered by the user.
+/// `POST /admin/quota`: sets both limits of a user. The response describes the user.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Quota {
     pub username: String,
-    /// 0 for any number; the policy's where it is not given.
+    /// 0 means unlimited. If omitted, the policy's limit applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_bytes: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

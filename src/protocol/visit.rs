@@ -1,26 +1,26 @@
-//! The pass of who may follow a link that asks for a password, or counts its downloads.
+//! The *pass* is a signed cookie that admits a visitor to a link with a password or a download limit.
 //!
-//! It says nothing of who has it, and nothing of it is stored: each node can tell whether another one has given it. It holds
-//! for an hour, in which its visitor is neither asked nor counted again.
+//! It does not identify the visitor and is not stored; any node can verify it. It is valid for an hour, during which
+//! the visitor is neither asked for the password nor counted again.
 
 use super::secret::ClusterSecret;
 use ringmaster_types::AccessKey;
 
-/// The name of the cookie that has it.
+/// The name of the cookie.
 pub const COOKIE: &str = "ringmaster-link";
-/// For how long it holds, in milliseconds.
+/// The lifetime of a pass, in milliseconds.
 pub const LIFETIME_MS: u64 = 60 * 60 * 1000;
 
 const PURPOSE: &str = "pass of a link";
 
-/// `now_ms` is the time that the nodes agree on.
+/// Creates a pass for a link. `now_ms` is the cluster's agreed time.
 pub fn pass(cluster: &ClusterSecret, access_key: AccessKey, now_ms: u64) -> String {
     let ends_ms = now_ms.saturating_add(LIFETIME_MS);
     let mac = cluster.mac(PURPOSE, &[&access_key.0.to_be_bytes(), &ends_ms.to_be_bytes()]);
     format!("{ends_ms}.{}", hex::encode(mac))
 }
 
-/// Whether a pass is for this link, and has not ended.
+/// Whether a pass is for this link and has not expired.
 pub fn is_pass(cluster: &ClusterSecret, access_key: AccessKey, shown: &str, now_ms: u64) -> bool {
     let Some((ends_ms, mac)) = shown.split_once('.') else { return false };
     let (Ok(ends_ms), Ok(mac)) = (ends_ms.parse::<u64>(), hex::decode(mac)) else { return false };

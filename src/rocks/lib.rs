@@ -1,5 +1,5 @@
-//! RocksDB settings that the Raft stores and the file server's pack index share: bounded memory, a bounded number of open
-//! files, and checksums. This crate knows nothing about the data. Start with [`Shared`].
+//! RocksDB settings that the Raft stores and the file server's pack index share: bounded memory, a bounded number of
+//! open files, and checksums. This crate knows nothing about the data. Start with [`RocksOptionsFactory`].
 
 #[cfg(feature = "simulation")]
 pub mod model;
@@ -11,33 +11,33 @@ use rocksdb::{
 
 pub use self::threads::BackgroundThreads;
 
-/// Where nobody names another size. The cache holds blocks of both stores, their indexes and filters included. Sized so
-/// that a node with a million files stays far below 500 MiB while its hot rows are in memory; what does not fit is in the
-/// kernel's page cache.
+/// The default size of the block cache, which holds the data, indexes and filters of both the Raft log and the state. A
+/// node with a million files stays far below 500 MiB with its hot rows in memory; the kernel's page cache holds the
+/// rest.
 pub const DEFAULT_CACHE_BYTES: usize = 160 << 20;
 
 /// Open files of the Raft log, which is short.
 const LOG_OPEN_FILES: i32 = 256;
 
-/// Open files of the state: one that is not kept open is opened, and its footer and its index's top read, for each get
-/// that meets it. A hundred million files are some 70 GB in files of 64 MiB.
+/// Maximum open files of the state. Each get from a closed file must open it and read its footer and top-level index.
+/// The index of a hundred million files is about 70 GB, in table files of 64 MiB.
 const STATE_OPEN_FILES: u64 = 4096;
 
 /// Flushes and compactions at the same time, of both stores together. A flush must not wait for a compaction of another
 /// of the twenty families, or writes stall.
 const BACKGROUND_JOBS: i32 = 4;
 
-/// The part of a memtable that says which keys are not in it: 25 bits for a row of 150 bytes.
+/// The share of a memtable used for its Bloom filter: 25 bits for a row of 150 bytes.
 const MEMTABLE_FILTER: f64 = 0.02;
 
-/// A file of a table that is eaten from the front is compacted when so many of so many rows in a stretch are deletions.
-/// Eyeballed: what a scan for the first row has to pass over then costs less than a tenth of a millisecond.
+/// A file of a queue-like table is compacted if this many consecutive rows contain `DELETIONS_TRIGGER` deletions. A
+/// scan for the first row then spends an estimated 0.1 ms at most on skipping.
 const DELETIONS_WINDOW: usize = 1024;
 const DELETIONS: usize = 512;
-/// Or when this part of the whole file is.
+/// A file of a queue-like table is also compacted if this fraction of all its rows are deletions.
 const DELETIONS_RATIO: f64 = 0.5;
 
-/// What the stores of one process share.
+/// Creates the RocksDB options for stores that share one block cache.
 #[derive(Clone)]
 pub struct Shared {
     cache: Cache,
@@ -50,7 +50,7 @@ impl Default for Shared {
 }
 
 impl Shared {
-    /// With a cache of the default size.
+    /// Uses a cache of the default size.
     pub fn new() -> Self {
         Self::with_cache(DEFAULT_CACHE_BYTES)
     }
@@ -79,7 +79,7 @@ impl Shared {
         options
     }
 
-    /// Options of the state's database, which may have many files, in a process that may have `allowed` open.
+    /// Options of the state's database, which may have many files. `allowed` is the process's open file limit.
     pub fn state(&self, write_buffers: usize, allowed: u64) -> Options {
         let mut options = self.database(write_buffers);
         options.set_max_open_files(state_open_files(allowed));
@@ -92,13 +92,13 @@ impl Shared {
         blocks.set_block_cache(&self.cache);
         blocks.set_block_size(4 << 10);
         blocks.set_bloom_filter(10.0, false);
-        // Index and filters in blocks of their own, of which a get needs one each. In one piece they are megabytes a file,
-        // and with more files than the cache has room for each get would read them anew.
+        // Partition the index and filters, so that a get needs one block of each. Unpartitioned, they take megabytes
+        // per file, and each get would reread them once they outgrow the cache.
         blocks.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
         blocks.set_partition_filters(true);
         blocks.set_metadata_block_size(4 << 10);
         blocks.set_cache_index_and_filter_blocks(true);
-        // The blocks that say where the others are: a few kilobytes a file.
+        // The top-level blocks take only a few kilobytes per file.
         blocks.set_pin_top_level_index_and_filter(true);
         blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
         blocks.set_format_version(5);
@@ -113,8 +113,8 @@ impl Shared {
         options
     }
 
-    /// The same for rows that are read at the front and deleted there. Without it the deletions lie in the way of each
-    /// scan until something else has them compacted.
+    /// Options of a column family whose rows are read and deleted at the front. Deletions trigger a compaction, because
+    /// every scan would otherwise have to skip them.
     pub fn queue(&self, write_buffer: usize) -> Options {
         let mut options = self.column_family(write_buffer);
         options.add_compact_on_deletion_collector_factory(DELETIONS_WINDOW, DELETIONS, DELETIONS_RATIO);
@@ -122,13 +122,13 @@ impl Shared {
     }
 }
 
-/// Half of what the process may have open, as the other half is connections; as few as were ever kept at the least.
+/// Half of the process's open file limit, within bounds. The other half is for connections.
 fn state_open_files(allowed: u64) -> i32 {
     i32::try_from((allowed / 2).clamp(256, STATE_OPEN_FILES)).unwrap_or(i32::MAX)
 }
 
-/// A torn last record is what a power failure leaves, and drops only what was never acknowledged; any other damage in a
-/// write-ahead log is an error. The default mode would quietly cut the log short at the first damaged record.
+/// Tolerates only a torn last record in a write-ahead log, which a power failure can leave and which was never
+/// acknowledged. The default mode would silently truncate the log at the first damaged record.
 pub fn refuse_damaged_wal(options: &mut Options) {
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_track_and_verify_wals_in_manifest(true);
@@ -146,18 +146,18 @@ pub fn background_errors(db: &rocksdb::DB) -> u64 {
     db.property_int_value(properties::BACKGROUND_ERRORS).ok().flatten().unwrap_or(0)
 }
 
-/// What a database has in hand beside what it is asked.
+/// A database's pending flushes and compactions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Backlog {
     /// Bytes in memory that are not in its files yet.
     pub memory: u64,
-    /// Bytes that compactions have still to go through.
+    /// The estimated bytes that compactions still have to process.
     pub compactions: u64,
-    /// It takes no writes until some of that is done.
+    /// Writes are stalled until the backlog shrinks.
     pub is_stopped: bool,
 }
 
-/// That of these column families.
+/// Returns the total backlog of these column families.
 pub fn backlog<'a>(db: &rocksdb::DB, families: impl Iterator<Item = &'a str>) -> Backlog {
     let mut backlog = Backlog::default();
     for family in families.filter_map(|name| db.cf_handle(name)) {
@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(state_open_files(1 << 20), 4096);
     }
 
-    /// Bytes that a get reads where nothing that it needs is in the cache, on the average.
+    /// The average number of bytes that a get reads with a cold cache.
     fn bytes_of_a_get(shared: &Shared, options: Options) -> u64 {
         const ROWS: u64 = 200_000;
         const GETS: u64 = 200;
@@ -212,7 +212,7 @@ mod tests {
         (read() - before) / GETS
     }
 
-    /// A file of some megabytes as one of a thousand that share a cache: what they have in it is next to nothing.
+    /// The tiny cache models the share of one file of a few megabytes among a thousand.
     #[test]
     fn with_more_files_than_the_cache_has_room_for_a_get_reads_a_few_small_blocks() {
         let shared = Shared::with_cache(64 << 10);

@@ -9,7 +9,7 @@
 //! | `world` | the time, trace, counters and verdict of the run |
 //! | `disk`, `network`, `machine` | the simulated hardware and its processes |
 //! | `scenario`, `cluster` | the configuration that a seed selects, and the servers that run it |
-//! | `workload`, `operator`, `faults` | what users, the administrator and bad luck do to the cluster |
+//! | `workload`, `operator`, `faults` | user requests, administrative actions and injected faults |
 //! | `checks` | the properties that must hold; `ringmaster-history` checks linearizability |
 //! | `run` | the phases of one run |
 //! | `runner` | the command line: many seeds, replays and trials of injected bugs |

@@ -106,7 +106,7 @@ impl Machine {
         }
     }
 
-    /// Cuts the power now. [`Disk::cut_power_after`] does so in the middle of the process's work.
+    /// Cuts the power now. [`SimDisk::cut_power_after`] does so in the middle of the process's work.
     pub(crate) fn cut_power(&self) {
         if let Some(chassis) = self.chassis() {
             return chassis.cut_power();

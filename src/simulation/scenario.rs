@@ -121,7 +121,7 @@ pub(crate) struct Storage {
     pub file_cache_bytes: u64,
 }
 
-/// Each is named after its configuration key or policy value.
+/// The timers of a scenario, each named after its configuration key or policy value.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timers {
     pub raft_heartbeat: Duration,

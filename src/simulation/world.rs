@@ -46,7 +46,7 @@ pub(crate) struct Failure {
     pub message: String,
 }
 
-/// What a run has recorded.
+/// The trace digest, the counters and the verdict of a run.
 #[derive(Default)]
 pub(crate) struct Record {
     /// A hash of everything passed to [`trace`]. Equal seeds must give equal digests.

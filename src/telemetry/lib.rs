@@ -31,12 +31,12 @@ pub const LOG_VARIABLE: &str = "RINGMASTER_LOG";
 /// The media type of [`Metrics::encode`].
 pub const METRICS_MEDIA_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// How log lines look.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogLines {
-    /// For people; coloured on a terminal.
+    /// Human-readable; coloured on a terminal.
     Text,
-    /// One JSON object a line, the fields of an event beside its message.
+    /// One JSON object per line, with the event's fields at the same level as its message.
     Json,
 }
 
@@ -63,8 +63,8 @@ pub fn start_logging(lines: LogLines, filter: &str) -> anyhow::Result<()> {
     .map_err(|error| anyhow!("cannot start logging: {error}"))
 }
 
-/// Openraft tells of each step at `info`, which would bury everything else. A filter that names it itself is kept. What s3s
-/// says has the signatures in it that requests should have had, and stays out whatever the filter says.
+/// Limits openraft, which logs every step at `info`, to warnings unless the filter names it. Always disables s3s, whose
+/// log lines contain the expected signatures of requests.
 fn quieted(filter: &str) -> String {
     let filter = if filter.contains("openraft") { filter.to_owned() } else { format!("openraft=warn,{filter}") };
     format!("{filter},s3s=off")
@@ -72,8 +72,8 @@ fn quieted(filter: &str) -> String {
 
 /// The metrics of this process. Cheap to clone; every clone registers into the same set.
 ///
-/// Names are given in full, as they are scraped: a counter's ends in `_total`, which the encoder would otherwise
-/// append a second time.
+/// Pass names in full, as they are scraped. A counter's name ends in `_total`; the suffix is stripped internally
+/// because the encoder appends it.
 #[derive(Clone)]
 pub struct Metrics(Arc<Mutex<Registered>>);
 
@@ -108,7 +108,7 @@ impl Metrics {
     }
 
     /// # Panics
-    /// When the name does not end in `_total` or is registered already, as do the others below: a metric has one owner.
+    /// When the name does not end in `_total`. Every registration method also panics if the name is already registered.
     pub fn counter(&self, name: &str, help: &str) -> Counter {
         let counter = Counter::default();
         let mut registered = self.claim(name);
@@ -116,7 +116,7 @@ impl Metrics {
         counter
     }
 
-    /// Counters of one name, told apart by labels. Labels with values that clients choose would grow without bound.
+    /// Registers a family of counters. Label values must not come from clients, or the family would grow without bound.
     pub fn counters<L>(&self, name: &str, help: &str) -> Family<L, Counter>
     where
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
@@ -126,7 +126,7 @@ impl Metrics {
         family
     }
 
-    /// The same, made by somebody else.
+    /// Registers an existing family of counters.
     pub fn keep_counters<L>(&self, name: &str, help: &str, family: &Family<L, Counter>)
     where
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
@@ -142,7 +142,7 @@ impl Metrics {
         gauge
     }
 
-    /// Gauges of one name, as [`Self::counters`].
+    /// Registers a family of gauges. See [`Self::counters`] about labels.
     pub fn gauges<L>(&self, name: &str, help: &str) -> Family<L, Gauge>
     where
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
@@ -152,7 +152,7 @@ impl Metrics {
         family
     }
 
-    /// The same, made by somebody else.
+    /// Registers an existing family of gauges.
     pub fn keep_gauges<L>(&self, name: &str, help: &str, family: &Family<L, Gauge>)
     where
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
@@ -161,7 +161,7 @@ impl Metrics {
         registered.registry.register(name, help_text(help), family.clone());
     }
 
-    /// Histograms of one name, as [`Self::counters`], each made by `make`.
+    /// Registers a family of histograms, each created by `make`. See [`Self::counters`] about labels.
     pub fn histograms<L>(&self, name: &str, help: &str, make: fn() -> Histogram) -> Family<L, Histogram>
     where
         L: EncodeLabelSet + Clone + Eq + std::hash::Hash + fmt::Debug + Send + Sync + 'static,
@@ -178,7 +178,7 @@ impl Metrics {
         histogram
     }
 
-    /// A histogram that somebody else fills.
+    /// Registers an existing histogram.
     pub fn keep_histogram(&self, name: &str, help: &str, histogram: &Histogram) {
         self.claim(name).registry.register(name, help_text(help), histogram.clone());
     }
@@ -188,7 +188,7 @@ impl Metrics {
         self.observe(name, name, help, Read::Gauge(Box::new(read)));
     }
 
-    /// A counter that somebody else keeps, read when it is scraped. `read` must neither block nor touch these metrics.
+    /// A counter that is read when it is scraped. `read` must neither block nor touch these metrics.
     pub fn observe_counter(&self, name: &str, help: &str, read: impl Fn() -> u64 + Send + Sync + 'static) {
         self.observe(name, without_total(name), help, Read::Counter(Box::new(read)));
     }
@@ -213,7 +213,7 @@ impl Metrics {
     }
 
     fn lock(&self) -> MutexGuard<'_, Registered> {
-        // A panic while registering leaves the set as it was before or after: both are fine to go on with.
+        // A panic during registration leaves the registry consistent.
         self.0.lock()
     }
 }
@@ -256,8 +256,8 @@ impl Collector for Observed {
     }
 }
 
-/// What costs something to make, made for many at once: who asks while one is being made waits for the next, and
-/// shares it with all others who do. So nobody gets one from before he asked, and a flood of callers costs what one does.
+/// Shares an expensive computation among concurrent callers. Callers that arrive while it runs wait for the next run
+/// and share its result. No result is older than its request, and many callers cost as much as one.
 #[derive(Debug)]
 pub struct Shared<T>(tokio::sync::Mutex<Option<(Instant, T)>>);
 
@@ -283,7 +283,7 @@ impl<T: Clone> Shared<T> {
     }
 }
 
-/// A line of `/proc/self/status` that gives kibibytes; 0 where there is none.
+/// The value in bytes of a `/proc/self/status` field that is given in KiB; 0 if the field is missing.
 fn status_bytes(field: &str) -> i64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix(field));
@@ -337,7 +337,7 @@ mod tests {
         };
         let ask = || shared.get(make());
         let got = futures_util::future::join_all((0..50).map(|_| ask())).await;
-        // The first began before the others had asked.
+        // The first computation began before the other callers arrived.
         assert!(got[0] == 0 && got[1..].iter().all(|text| *text == 1), "{got:?}");
         assert_eq!(ask().await, 2);
     }

@@ -1,8 +1,7 @@
-//! Bytes that nobody should have sent or stored, for the tests of whatever reads some: arbitrary ones, and valid ones that
-//! were bent.
+//! Fuzzes parsers with random bytes and with mutations of valid input.
 //!
-//! Each reader is tried for a fraction of a second, or for `RINGMASTER_TEST_BENT_SECS`. What it fails on is made as small as
-//! it can be, and shown. `docs/develop/testing.md` has the command for a long run.
+//! Each parser is fuzzed for a fraction of a second, or for `RINGMASTER_TEST_BENT_SECS`. A failing input is minimized
+//! and printed. `docs/develop/testing.md` has the command for a long run.
 
 use std::fmt;
 use std::time::{Duration, Instant};
@@ -11,16 +10,16 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::{Config, TestRunner};
 
-/// For one reader, where nobody says for how long.
+/// Default fuzzing time per parser.
 const USUAL: Duration = Duration::from_millis(150);
-/// Cases between two looks at the clock.
+/// Number of cases between checks of the elapsed time.
 const CASES: u32 = 64;
-/// The longest of what is made up; valid ones may be longer.
+/// Length limit for random inputs. Valid inputs may be longer.
 const MOST: usize = 300;
-/// What is read here is short: whoever takes longer goes in circles. Generous, since machines are shared.
+/// Inputs are short, so a parser that takes longer is looping. The limit is generous because machines are shared.
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// Shown as text, as far as it is one.
+/// An input that prints as an escaped byte string.
 #[derive(Clone)]
 struct Shown(Vec<u8>);
 
@@ -30,7 +29,7 @@ impl fmt::Debug for Shown {
     }
 }
 
-/// One change of something valid. Where it is past the end it is at the end.
+/// One change to a valid input. Ranges are clamped to the end of the input.
 #[derive(Clone, Debug)]
 enum Bend {
     Set(Index, u8),
@@ -38,7 +37,7 @@ enum Bend {
     Cut(Index),
     Remove(Index, usize),
     Insert(Index, Vec<u8>),
-    /// A part comes again behind itself, so many times.
+    /// Repeats a range in place: start, length and number of repetitions.
     Repeat(Index, usize, usize),
 }
 
@@ -47,7 +46,7 @@ impl Bend {
         let place = || any::<Index>();
         prop_oneof![
             (place(), any::<u8>()).prop_map(|(at, byte)| Self::Set(at, byte)),
-            // What lengths and numbers are made of.
+            // Boundary values of lengths and numbers, and delimiters.
             (place(), select(&[0, 1, 0x7f, 0x80, 0xff, b'0', b'9', b'"', b'<', b',', b';'][..]))
                 .prop_map(|(at, byte)| Self::Set(at, byte)),
             (place(), 0..8_u8).prop_map(|(at, bit)| Self::Flip(at, bit)),
@@ -90,7 +89,7 @@ impl Bend {
 
 fn bytes(valid: Vec<Vec<u8>>) -> impl Strategy<Value = Shown> {
     let made_up = prop::collection::vec(any::<u8>(), 0..MOST);
-    // Some are left as they are: they have to be read.
+    // Some inputs get no mutation, so that valid input is covered too.
     let bent = (select(valid), prop::collection::vec(Bend::any(), 0..5)).prop_map(|(mut bytes, bends)| {
         bends.iter().for_each(|bend| bend.bend(&mut bytes));
         bytes
@@ -103,7 +102,7 @@ fn time() -> Duration {
     told.map_or(USUAL, |text| Duration::from_secs(text.parse().expect("RINGMASTER_TEST_BENT_SECS is a number")))
 }
 
-/// Has `read` meet them. It is to panic where it finds something wrong, as the reader itself would.
+/// Calls `read` with random bytes and mutations of `valid`. `read` reports a bug by panicking.
 #[track_caller]
 pub fn try_bytes<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8])) {
     let begun = Instant::now();
@@ -133,7 +132,7 @@ fn try_bytes_until<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&[u8]), mut is_don
     }
 }
 
-/// The same for who reads text.
+/// Like `try_bytes`, for parsers of text.
 #[track_caller]
 pub fn try_text<V: AsRef<[u8]>>(valid: &[V], read: impl Fn(&str)) {
     try_bytes(valid, |bytes| read(&String::from_utf8_lossy(bytes)));

@@ -1,14 +1,14 @@
-//! Libraries of other languages that tests use: fetched from npm and PyPI in the versions that a file beside the tests names,
-//! into the build folder, and once for each state of that file.
+//! Installs the npm and PyPI packages that tests use into the build folder. A file beside the tests pins their
+//! versions, and they are reinstalled only when that file changes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The folder whose `node_modules` has what `package-lock.json` in `tests/FOLDER` names.
+/// Installs the packages in `tests/FOLDER/package-lock.json` and returns the parent of their `node_modules`.
 ///
 /// # Errors
-/// What `npm` says where it fetches nothing.
+/// Returns the error output of `npm` if the installation fails.
 pub fn from_npm(folder: &str) -> Result<PathBuf, String> {
     fetch(folder, "package-lock.json", |home, from| {
         fs::copy(from.join("package.json"), home.join("package.json")).map_err(|error| error.to_string())?;
@@ -16,10 +16,11 @@ pub fn from_npm(folder: &str) -> Result<PathBuf, String> {
     })
 }
 
-/// The folder that `PYTHONPATH` has to name for what `requirements.txt` in `tests/FOLDER` lists. Programs are in its `bin`.
+/// Installs the packages in `tests/FOLDER/requirements.txt` and returns the folder for `PYTHONPATH`. Programs are in
+/// its `bin`.
 ///
 /// # Errors
-/// What `pip` says where it fetches nothing.
+/// Returns the error output of `pip` if the installation fails.
 pub fn from_pypi(folder: &str) -> Result<PathBuf, String> {
     fetch(folder, "requirements.txt", |home, _| {
         let options = ["-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--upgrade", "--target", "."];

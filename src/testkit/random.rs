@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-/// Bytes that differ from file to file and compress badly, the same for the same seed.
+/// Pseudo-random, poorly compressible bytes that are determined by `seed`.
 pub fn noise(seed: u64, length: usize) -> Vec<u8> {
     let mut state = seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
     let mut bytes = Vec::with_capacity(length + 8);

@@ -1,6 +1,7 @@
-//! Tests of tests: one is run once more, in a process with a planted bug, and has to fail for the right reason.
+//! Proves that a test can fail: reruns it in a process with an injected bug, and checks the reason for the failure.
 //!
-//! The bug stands in the environment of that process, and so of all directory nodes and file servers that it starts.
+//! The bug is named in the environment of that process, so the directory nodes and file servers that it starts inherit
+//! it.
 
 #![allow(clippy::print_stdout, reason = "tests print what they measured")]
 
@@ -12,20 +13,19 @@ use std::time::{Duration, Instant};
 
 use ringmaster_types::injected_bug::{self, InjectedBug};
 
-/// How directory nodes and file servers are told.
+/// The environment variable that names the injected bug.
 const VARIABLE: &str = "RINGMASTER__TEST__PLANT";
-/// How sizes of tests are given. A planted bug is caught at the smallest.
+/// Prefix of the variables that scale tests up. They are unset, because a bug must be caught at the smallest size.
 const SIZES: &str = "RINGMASTER_TEST_";
 const SEED: &str = "RINGMASTER_TEST_SEED";
-/// What a copy lies in is no size: a bug has to be caught in both.
+/// This variable is preserved: a bug must be caught with both packed and unpacked copies.
 const PACK_BELOW: &str = "RINGMASTER_TEST_PACK_BELOW";
-/// Far more than any of these tests takes, which may wait several times for as long as they wait for one condition.
+/// Far longer than any rerun test takes, even if it waits for several conditions.
 const PATIENCE: Duration = Duration::from_secs(600);
-/// Of what a failed test printed, as much as is shown.
+/// How much of the end of a failed test's output is shown.
 const SHOWN: usize = 4_000;
 
-/// Plants the bug that this process was started with, for a test whose code under test runs in the process itself.
-/// Whether there is one.
+/// Injects the bug named in the environment, for tests that run the product in-process. Returns whether a bug is named.
 pub fn begin() -> bool {
     let Ok(name) = std::env::var(VARIABLE) else { return false };
     injected_bug::set(name.parse().expect("the name of a bug"));
@@ -39,8 +39,8 @@ pub fn test_names() -> Vec<String> {
     listed.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect()
 }
 
-/// Runs the test `name` of this binary with a bug. It has to fail, and to say one of `complaints`: a failure for another
-/// reason proves nothing.
+/// Runs the test `name` of this binary with a bug. The test must fail and print one of `messages`: a failure for
+/// another reason proves nothing.
 pub fn expect_caught(bug: InjectedBug, name: &str, complaints: &[&str]) {
     assert!(test_names().iter().any(|test| test == name), "this binary has no test named {name}");
     let mut output = tempfile::tempfile().expect("a temporary file");
@@ -86,7 +86,7 @@ fn run(bug: InjectedBug, name: &str, output: &File) -> ExitStatus {
             return status;
         }
         if began.elapsed() > PATIENCE {
-            // With all that it has started.
+            // Kills the whole process group.
             let _ = Command::new("kill").args(["-9", "--", &format!("-{}", child.id())]).status();
             let _ = child.wait();
             panic!("{name} came to no end with the bug {bug}");

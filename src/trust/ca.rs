@@ -1,7 +1,7 @@
 //! The cluster's own certificate authority.
 //!
-//! Its key follows from the cluster secret, so every directory node has the same one without anything being issued or
-//! copied. Others know it by its public key: there is no certificate of the authority to give out.
+//! Its key is derived from the cluster secret, so every directory node has it without any copying. Other members trust
+//! its public key, so no CA certificate has to be distributed.
 
 use std::fmt;
 
@@ -18,13 +18,13 @@ use ringmaster_protocol::signature::SigningKey;
 use ringmaster_types::PublicKey;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
-/// How long a certificate holds. Its owner takes a new one when half of it is over.
+/// How long a certificate is valid. Its owner renews it after half of this time.
 pub const LIFETIME_MS: u64 = 30 * DAY_MS;
-/// How long before its making it begins: clocks differ.
+/// Certificates are backdated by this time to allow for clock skew.
 pub(super) const EARLY_MS: u64 = DAY_MS;
 
 const NAME: &str = "ringmaster ";
-/// In DER: the common name, as text in UTF-8; its length and its bytes follow.
+/// The DER prefix of a UTF-8 common name; its length and bytes follow.
 const COMMON_NAME: &[u8] = b"\x06\x03\x55\x04\x03\x0c";
 /// A public key of Ed25519 in DER (RFC 8410) without the outermost tag: the algorithm, then the key's 32 bytes follow.
 const KEY_INFO: &[u8] = b"\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00";
@@ -37,7 +37,7 @@ pub struct CertificateAuthority {
     public: PublicKey,
 }
 
-/// A key as rcgen takes it.
+/// Adapts a public key to rcgen.
 struct Subject(PublicKey);
 
 impl PublicKeyData for Subject {
@@ -58,7 +58,7 @@ impl fmt::Debug for CertificateAuthority {
 
 impl CertificateAuthority {
     /// # Errors
-    /// When the cryptography refuses the key, which it does for no secret.
+    /// When the cryptography library rejects the derived key, which no secret causes.
     pub fn new(secret: &ClusterSecret) -> anyhow::Result<Self> {
         let seed = secret.derive("certificate authority");
         let mut params = CertificateParams::default();
@@ -71,17 +71,17 @@ impl CertificateAuthority {
         Ok(Self { issuer, public })
     }
 
-    /// What all members know the authority by.
+    /// Returns the public key by which members identify the CA.
     pub const fn public(&self) -> PublicKey {
         self.public
     }
 
-    /// The authority's own certificate, for other programs. Members need none: they know its key.
+    /// Returns the CA's own certificate, for other programs. Members need only its key.
     pub fn certificate(&self) -> CertificateDer<'static> {
         self.issuer.der().clone()
     }
 
-    /// A certificate that says that `identity` has the key `public`, from a day before `now_ms` (since the Unix epoch) on.
+    /// Issues a certificate that binds `identity` to the key `public`, valid from a day before `now_ms` (Unix time).
     ///
     /// # Errors
     /// When the cryptography fails.
@@ -96,19 +96,19 @@ impl CertificateAuthority {
     }
 }
 
-/// Has a certificate begin a day before `now_ms`, since the Unix epoch, and hold for so long after it.
+/// Makes a certificate valid from a day before `now_ms` (Unix time) until `lifetime_ms` after `now_ms`.
 pub(super) fn set_time(params: &mut CertificateParams, now_ms: u64, lifetime_ms: u64) {
     let at = |ms: u64| rcgen::date_time_ymd(1970, 1, 1) + std::time::Duration::from_secs(ms / 1000);
     params.not_before = at(now_ms.saturating_sub(EARLY_MS));
     params.not_after = at(now_ms.saturating_add(lifetime_ms));
 }
 
-/// A key of Ed25519 as TLS and rcgen take it.
+/// Encodes an Ed25519 seed as PKCS #8, for rustls and rcgen.
 pub(super) fn private_key(seed: &[u8; 32]) -> PrivatePkcs8KeyDer<'static> {
     PrivatePkcs8KeyDer::from([PKCS8, seed].concat())
 }
 
-/// Trust in the authorities with these keys, and in no others.
+/// Returns a root store that trusts only the CAs with these keys.
 pub(super) fn roots(authorities: &[PublicKey]) -> RootCertStore {
     let anchor = |authority: &PublicKey| TrustAnchor {
         subject: Der::from(subject(*authority)),
@@ -118,18 +118,18 @@ pub(super) fn roots(authorities: &[PublicKey]) -> RootCertStore {
     RootCertStore { roots: authorities.iter().map(anchor).collect() }
 }
 
-/// Of each authority its own: a certificate says by its issuer's name which one has signed it.
+/// Each CA has a distinct name, because a certificate identifies its issuer by name.
 fn name(authority: PublicKey) -> String {
     format!("{NAME}{}", hex::encode(&authority.0[..8]))
 }
 
-/// The name of an authority in DER without the outermost tag: one attribute, the common name.
+/// Encodes a CA's name in DER without the outermost tag. Its only attribute is the common name.
 pub(super) fn subject(authority: PublicKey) -> Vec<u8> {
     let attribute = tagged(COMMON_NAME, name(authority).as_bytes());
     tagged(b"\x31", &tagged(b"\x30", &attribute))
 }
 
-/// A value in DER with what comes before its length, of less than 128 bytes.
+/// Encodes `prefix`, the length and `value` in DER. `value` must be shorter than 128 bytes.
 fn tagged(before: &[u8], value: &[u8]) -> Vec<u8> {
     let length = u8::try_from(value.len()).unwrap_or(u8::MAX);
     [before, &[length], value].concat()

@@ -1,4 +1,4 @@
-//! What a member shows others, and whom it believes.
+//! A member's certificate and the CAs that it trusts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,8 +28,8 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::signature::SigningKey;
 use ringmaster_types::PublicKey;
 
-/// One member's side of every connection between machines: TLS 1.3 alone, both sides proven, nothing resumed and nothing
-/// sent early, since both would pass by the check of who is there. A clone is the same member.
+/// A member's side of its connections to other members: mutual TLS 1.3, without session resumption or early data, which
+/// would bypass the certificate check. Clones share their state.
 #[derive(Clone, Debug)]
 pub struct Credentials(Arc<Inner>);
 
@@ -39,10 +39,10 @@ struct Inner {
     now: RwLock<Now>,
 }
 
-/// What is shown and believed, exchanged while connections go on.
+/// The current certificate and trusted CAs. They can be replaced while connections are open.
 #[derive(Clone, Debug)]
 struct Now {
-    /// Another number with each exchange.
+    /// Incremented by each change.
     generation: u64,
     own: Option<Arc<CertifiedKey>>,
     shown: Option<Shown>,
@@ -63,10 +63,10 @@ impl Shown {
     }
 }
 
-/// What a port of members meets its callers with, as of now.
+/// Returns the current TLS configuration of a port that members call.
 pub type Meeting = Arc<dyn Fn() -> Arc<ServerConfig> + Send + Sync>;
 
-/// The clock that certificates are judged by.
+/// The clock against which the validity of certificates is checked.
 #[derive(Debug)]
 struct Agreed(SharedClock);
 
@@ -77,8 +77,8 @@ impl TimeProvider for Agreed {
 }
 
 impl Credentials {
-    /// Of a member that has no certificate yet: it can call others who let it, and believes those whose certificate the
-    /// authority with this key has signed.
+    /// Creates credentials that trust the CA with this key and have no certificate yet. They can call only ports that
+    /// allow anonymous clients.
     pub fn new(authority: PublicKey, clock: SharedClock) -> Self {
         let authorities = vec![authority];
         let now = Now { generation: 0, own: None, shown: None, roots: Arc::new(roots(&authorities)), authorities };
@@ -95,18 +95,18 @@ impl Credentials {
         change(&mut now);
     }
 
-    /// Believes these authorities from now on, and no others: while the cluster's secret is being changed there are two.
+    /// Replaces the trusted CAs. There are two while the cluster secret is being rotated.
     pub fn believe(&self, authorities: Vec<PublicKey>) {
         let roots = Arc::new(roots(&authorities));
         self.change(|now| (now.authorities, now.roots) = (authorities, roots));
     }
 
-    /// Those that are believed, the one first that signs now.
+    /// Returns the trusted CAs, starting with the one that currently signs.
     pub fn authorities(&self) -> Vec<PublicKey> {
         self.now().authorities.clone()
     }
 
-    /// Whether what was proven when a connection began still holds: its authority may have ended meanwhile.
+    /// Whether the CA of an open connection's peer is still trusted.
     pub fn believes(&self, proven: &Proven) -> bool {
         self.now().roots.roots.iter().any(|anchor| *proven.issuer == *anchor.subject)
     }
@@ -130,7 +130,7 @@ impl Credentials {
         }
     }
 
-    /// Of a member whose certificate `authority` signs here and now, for a key of its own that nobody else has.
+    /// Creates credentials with a new private key and a certificate signed by `ca`.
     ///
     /// # Errors
     /// When the cryptography fails.
@@ -140,7 +140,7 @@ impl Credentials {
         Ok(this)
     }
 
-    /// Takes a new key and a new certificate, which later connections show.
+    /// Generates a new key and certificate for later connections.
     ///
     /// # Errors
     /// When the cryptography fails.
@@ -150,7 +150,7 @@ impl Credentials {
         self.show(certificate, &seed)
     }
 
-    /// Shows `certificate` from now on, whose key has this seed.
+    /// Presents `certificate` from now on. `seed` is the seed of its private key.
     ///
     /// # Errors
     /// When the key cannot be used.
@@ -164,17 +164,17 @@ impl Credentials {
         Ok(())
     }
 
-    /// Another number with each certificate that is shown, and each change of who is believed. A connection keeps what it
-    /// began with.
+    /// A counter that grows whenever the certificate or the trusted CAs change. Open connections are not affected by
+    /// such a change.
     #[doc(hidden)]
     pub fn generation(&self) -> u64 {
         self.now().generation
     }
 
-    /// As [`Self::server`], asked anew by each handshake: so whoever is believed by then may call.
+    /// As [`Self::server`], but evaluated for each handshake, so that changes of the trusted CAs take effect.
     ///
     /// # Errors
-    /// As there.
+    /// When the cryptography cannot be set up.
     pub fn meeting(&self, strangers: bool) -> anyhow::Result<Meeting> {
         let kept = Mutex::new((self.generation(), self.server(strangers)?));
         let this = self.clone();
@@ -194,13 +194,14 @@ impl Credentials {
         }))
     }
 
-    /// For a port that members call. Where `strangers` may call as well, who shows no certificate has no identity.
+    /// Returns the TLS configuration for a port that members call. With `allows_anonymous`, a client may connect
+    /// without a certificate, and has no identity.
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
     pub fn server(&self, strangers: bool) -> anyhow::Result<Arc<ServerConfig>> {
         let mut verifier = WebPkiClientVerifier::builder_with_provider(Arc::clone(&self.now().roots), provider());
-        // The names of authorities are sent to whoever connects, and help nobody here.
+        // The hints would reveal the names of the CAs to any client, and members do not need them.
         verifier = verifier.clear_root_hint_subjects();
         if strangers {
             verifier = verifier.allow_unauthenticated();
@@ -215,7 +216,7 @@ impl Credentials {
         Ok(Arc::new(config))
     }
 
-    /// For calls to whoever is `expected`.
+    /// Returns the TLS configuration for calls to the `expected` peer.
     ///
     /// # Errors
     /// When the cryptography cannot be set up.
@@ -230,7 +231,7 @@ impl Credentials {
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(Arc::new(self.clone()));
         config.resumption = Resumption::disabled();
-        // The name would tell who listens to the network which member is meant.
+        // SNI would reveal to an eavesdropper which member is called.
         config.enable_sni = false;
         if let Expected::Member(Identity::FileServer(uuid)) = expected {
             config.alpn_protocols = vec![b"http/1.1".to_vec(), route_name(uuid)];
@@ -255,8 +256,8 @@ impl ResolvesClientCert for Credentials {
     }
 }
 
-/// Checks that the member that is expected answers. Its address says nothing of who it is, so the name in the url is not
-/// looked at: the one in the certificate must be the expected member's.
+/// Checks that the server's certificate names the expected member. The host in the URL is ignored, because an address
+/// does not identify a member.
 #[derive(Debug)]
 struct MemberVerifier {
     roots: Arc<RootCertStore>,

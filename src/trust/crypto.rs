@@ -1,19 +1,19 @@
-//! The cryptography under TLS, one for the whole process.
+//! The process-wide cryptography provider for TLS.
 
 use std::sync::Arc;
 
 use rustls::crypto::{CryptoProvider, ring};
 
-/// The cryptography that every connection of this program uses. It is the process's default from the first call on, because
-/// libraries that are handed none ask for that one.
+/// Returns the provider for all TLS connections. The first call installs it as the process default, for libraries that
+/// are not given a provider.
 pub fn provider() -> Arc<CryptoProvider> {
-    // An error says that there is one already, which is this one: nobody else installs any.
+    // An error means that this provider is already installed; no other code installs one.
     let _ = ring::default_provider().install_default();
     CryptoProvider::get_default().map_or_else(|| Arc::new(ring::default_provider()), Arc::clone)
 }
 
-/// The beginning of an HTTP client. It speaks HTTP/1.1, so that a transfer has a connection of its own. It trusts no certificate, goes through no proxy and follows no redirect until its maker
-/// says otherwise.
+/// Returns an HTTP client builder that uses HTTP/1.1, so that each transfer has its own connection. By default it
+/// trusts no certificate, uses no proxy and follows no redirect.
 pub fn http() -> reqwest::ClientBuilder {
     provider();
     reqwest::Client::builder().http1_only().tls_certs_only([]).no_proxy().redirect(reqwest::redirect::Policy::none())

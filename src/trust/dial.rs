@@ -1,4 +1,4 @@
-//! One new connection to a member, for those who speak HTTP/1.1 on it themselves.
+//! Opens a connection to a member, for callers that run HTTP/1.1 on it themselves.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -35,20 +35,20 @@ const USER_TIMEOUT: Duration = Duration::from_secs(30);
 /// takes a tenth more CPU time. Only a connection whose peer has stopped reading holds this much.
 pub const MEMBER_SEND_BUFFER: usize = 256 * 1024;
 
-/// A connection on which both sides have proven who they are.
+/// A mutually authenticated connection.
 pub(crate) type Stream = TokioIo<TlsStream<ReadAhead<TcpStream>>>;
 
-/// Connects to the member at `https://host:port`. With what its requests say as `Host`.
+/// Connects to the member at `https://host:port`. Also returns the `Host` header for requests.
 ///
 /// # Errors
-/// One sentence, when nobody answers in time, or somebody else.
+/// When the connection fails or times out, or the peer is not the member `to`.
 pub async fn dial(credentials: &Credentials, to: Identity, address: &str) -> Result<(Stream, HeaderValue), String> {
     let connect = async {
         let uri: Uri = address.parse()?;
         let host = HeaderValue::from_str(uri.authority().ok_or("the address has no host")?.as_str())?;
         let tls = TlsConnector::from(Arc::new(credentials.client(Expected::Member(to))?));
         let stream = connect_tcp(uri).await?;
-        // The name is neither sent nor looked at: the certificate has to be that of the member.
+        // The server name is neither sent nor checked; the certificate must name the member.
         let mut stream = tls.connect(ServerName::from(stream.peer_addr()?.ip()), ReadAhead::new(stream)).await?;
         stream.get_mut().1.set_buffer_limit(Some(MEMBER_SEND_BUFFER));
         Ok::<_, Box<dyn Error + Send + Sync>>((TokioIo::new(stream), host))
@@ -62,7 +62,7 @@ async fn connect_tcp(uri: Uri) -> Result<TcpStream, Box<dyn Error + Send + Sync>
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     connector.set_nodelay(true);
-    // It is shared among the addresses of a name.
+    // The timeout is divided among the addresses that the host name resolves to.
     connector.set_connect_timeout(Some(CONNECT_TIMEOUT));
     connector.set_keepalive(Some(KEEPALIVE_INTERVAL));
     connector.set_keepalive_interval(Some(KEEPALIVE_INTERVAL));

@@ -4,8 +4,8 @@ use std::error::Error;
 
 use rustls::CertificateError;
 
-/// As [`why`](crate::why), for a server that has no certificate of this cluster. `ca_setting` names the setting that adds
-/// a trusted CA.
+/// As [`describe_http_error`](crate::describe_http_error), for a server that has no certificate of this cluster.
+/// `ca_setting` names the setting that adds a trusted CA.
 pub fn why_external(error: &reqwest::Error, ca_setting: &str) -> String {
     match certificate_error(error) {
         Some(CertificateError::UnknownIssuer | CertificateError::BadSignature) => format!(

@@ -144,7 +144,7 @@ async fn send_simulated(builder: RequestBuilder, caller: Option<Caller>) -> Resu
     Ok(response.into())
 }
 
-/// Why a request has no response, or only a part of one. It is displayed as by [`why`].
+/// The reason why a request got no complete response. It is displayed as by [`describe_http_error`].
 #[derive(Debug)]
 pub struct SendError(Cause);
 
@@ -181,7 +181,7 @@ impl SendError {
         }
     }
 
-    /// As [`distrust`].
+    /// As [`describe_tls_error`].
     pub fn distrust(&self) -> Option<String> {
         match &self.0 {
             Cause::Sockets(error) => distrust(error),

@@ -1,4 +1,4 @@
-//! Who a member of the cluster is, as its certificate says it.
+//! The identity of a cluster member, as stated in its certificate.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,29 +8,29 @@ use webpki::EndEntityCert;
 
 use ringmaster_types::{NodeId, PublicKey, ServerUuid};
 
-/// Under which all members have their names. No resolver knows it: the names are only in certificates.
+/// The suffix of all member names. They occur only in certificates and are never resolved.
 const DOMAIN: &str = ".ringmaster.internal";
 const DIRECTORY: &str = ".directory";
 const FILE_SERVER: &str = ".fileserver";
 const LOCK_SERVICE: &str = "lock-service";
-/// The key of Ed25519 in a certificate, in DER: 12 bytes that are always the same, and the key.
+/// The length of an Ed25519 public key in DER: a fixed prefix of 12 bytes, and the key.
 const KEY_INFO_BYTES: usize = 44;
 const OPERATOR: &str = "operator";
 
-/// A member of the cluster and its role. A certificate has exactly one, as the one DNS name that it is for, so that the
-/// usual check of a name (RFC 6125) is a check of role and member.
+/// A cluster member and its role. It is encoded as a certificate's only DNS name, so that the usual name check
+/// (RFC 6125) verifies both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Identity {
     Directory(NodeId),
     FileServer(ServerUuid),
-    /// Asks whether locks are held.
+    /// A service that queries whether locks are held.
     LockService,
-    /// A person with the cluster secret, for what no account may do.
+    /// A person with the cluster secret, for operations that no account may perform.
     Operator,
 }
 
 impl Identity {
-    /// Of a certificate that was verified. Nothing where it is none of ours.
+    /// Extracts the identity from a verified certificate. Returns `None` if it is not a member's certificate.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let certificate = EndEntityCert::try_from(certificate).ok()?;
         let mut names = certificate.valid_dns_names();
@@ -38,7 +38,7 @@ impl Identity {
         names.next().is_none().then_some(identity)
     }
 
-    /// Nothing where the name is no member's, or written in another way than [`fmt::Display`] does.
+    /// Returns `None` unless `name` is a member's name, exactly as [`fmt::Display`] writes it.
     pub fn parse(name: &str) -> Option<Self> {
         let member = name.strip_suffix(DOMAIN)?;
         let identity = match member {
@@ -52,7 +52,7 @@ impl Identity {
         (identity.to_string() == name).then_some(identity)
     }
 
-    /// What a person calls it.
+    /// Returns a description for messages.
     pub fn describe(&self) -> String {
         match self {
             Self::Directory(id) => format!("directory node {id}"),
@@ -74,18 +74,18 @@ impl fmt::Display for Identity {
     }
 }
 
-/// What the other side of a connection has proven: who it is, and with which key.
+/// The verified identity and public key of a connection's peer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proven {
     pub identity: Identity,
     pub key: PublicKey,
-    /// The name of the authority that vouches for it. [`Credentials::believes`](super::Credentials::believes) tells whether
-    /// that one is still believed: a connection may outlive it.
+    /// The name of the issuing CA. [`MemberCredentials::believes`](super::MemberCredentials::believes) checks that the
+    /// CA is still trusted, because a connection may outlive it.
     pub(super) issuer: Arc<[u8]>,
 }
 
 impl Proven {
-    /// Of a certificate that was verified. Nothing where it is none of ours.
+    /// Extracts the peer from a verified certificate. Returns `None` if it is not a member's certificate.
     pub fn by(certificate: &CertificateDer<'_>) -> Option<Self> {
         let identity = Identity::of(certificate)?;
         let certificate = EndEntityCert::try_from(certificate).ok()?;
@@ -99,12 +99,12 @@ impl Proven {
     }
 }
 
-/// Whom a connection is to reach.
+/// The peer that an outgoing connection must reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Expected {
     /// This member and no other.
     Member(Identity),
-    /// Any directory node: who calls knows an address, not who is there.
+    /// Any directory node, for callers that know only an address.
     AnyDirectory,
 }
 

@@ -1,9 +1,9 @@
 //! Certificates and TLS between machines: the cryptography, who signs which certificate, and which peer a connection must
 //! reach. Other crates only name the peer that they expect; this crate knows nothing about user accounts.
 //!
-//! Start with [`CertificateAuthority`], which is derived from the cluster secret that only directory nodes hold. It signs
-//! certificates that bind a key to an [`Identity`]. A member's [`Credentials`] are its certificate and the CA's public key.
-//! [`Members`] and [`Pool`] make outgoing connections with them.
+//! Start with [`CertificateAuthority`], which is derived from the cluster secret that only directory nodes hold. It
+//! signs certificates that bind a key to a [`MemberIdentity`]. [`MemberCredentials`] hold a member's certificate and
+//! the CA's public key. [`MemberClients`] and [`ConnectionPool`] make outgoing connections with them.
 
 mod ca;
 mod credentials;

@@ -14,11 +14,11 @@ use super::identity::{Expected, Identity};
 use super::simulated::Caller;
 use ringmaster_platform::host;
 
-/// Clients that are kept: more than a cluster has members. Beyond it all are made anew.
+/// More than a cluster has members. The cache is cleared at this size.
 const MOST: usize = 16_384;
 
-/// One HTTP client for each member that is called, so that a connection to one is never taken for another. A clone shares
-/// them.
+/// One HTTP client per member, so that a connection to one member is never reused for another. Clones share the
+/// clients.
 #[derive(Clone)]
 pub struct Members(Arc<Inner>);
 
@@ -30,13 +30,13 @@ struct Inner {
 
 #[derive(Default)]
 struct Clients {
-    /// Of the certificate that they show.
+    /// The generation of the credentials that the clients use.
     generation: u64,
     known: HashMap<Expected, reqwest::Client>,
 }
 
 impl Members {
-    /// `build` sets what the clients differ in from [`http()`]: times and pools.
+    /// `build` adds timeouts and pool settings to the builder from [`http()`].
     pub fn new(
         credentials: Credentials,
         build: impl Fn(reqwest::ClientBuilder) -> reqwest::ClientBuilder + Send + Sync + 'static,
@@ -64,7 +64,7 @@ impl Members {
         self.of(expected).map(HttpClient::from)
     }
 
-    /// The client for whoever is `expected`.
+    /// Returns the client for the `expected` peer.
     ///
     /// # Errors
     /// As [`Self::member`].
@@ -72,7 +72,7 @@ impl Members {
         let mut clients = self.0.clients.lock();
         let generation = self.0.credentials.generation();
         if clients.generation != generation {
-            // Connections that are kept show the old certificate, or none. What is under way on them goes on.
+            // Pooled connections use the old certificate, or none. Their requests in flight continue.
             *clients = Clients { generation, known: HashMap::new() };
         }
         if let Some(client) = clients.known.get(&expected) {

@@ -1,7 +1,7 @@
 //! Connections to file servers, for the calls that carry file data.
 //!
-//! The caller drives the connection in its own task. The general client ([`Members`](super::Members)) has a task for each
-//! connection, which costs a wake-up per frame, and it offers no control over the buffers below TLS.
+//! The caller drives the connection in its own task. The general client ([`MemberClients`](super::MemberClients)) has a
+//! task for each connection, which costs a wake-up per frame, and it offers no control over the buffers below TLS.
 
 mod streamed;
 
@@ -32,26 +32,26 @@ use super::reason::causes;
 use super::simulated::{self, Caller};
 use ringmaster_platform::{host, task};
 
-/// A connection is not used after so long without a call. Shorter than what the other side allows, so that this side closes.
+/// Shorter than the server's idle timeout, so that the client closes the connection first.
 const IDLE: Duration = Duration::from_secs(20);
 
-/// One call.
+/// A POST request to a member, with a buffered body.
 #[derive(Debug)]
 pub struct Post<'a> {
-    /// Who has to answer.
+    /// The member that must respond.
     pub to: Identity,
     /// `https://host:port`
     pub address: &'a str,
     pub path: &'static str,
     pub headers: HeaderMap,
     pub body: Bytes,
-    /// The most bytes of the answer's body.
+    /// Maximum size of the response body, in bytes.
     pub max_answer: usize,
-    /// For all of it, from the connection to the last byte of the answer.
+    /// Covers the whole call, from connecting to the last byte of the response.
     pub timeout: Duration,
 }
 
-/// Why a call has no answer. It may have arrived.
+/// The reason why a request got no response. The request may have been delivered.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub struct PostError {
@@ -66,7 +66,7 @@ impl PostError {
     }
 }
 
-/// Connections that wait for their next call. A clone shares them.
+/// Idle connections to members. Clones share them.
 #[derive(Clone)]
 pub struct Pool(Arc<Inner>);
 
@@ -78,34 +78,34 @@ struct Inner {
 
 #[derive(Default)]
 struct Idle {
-    /// For each member, the one that was used last at the end.
+    /// The connections to each member, with the most recently used last.
     #[expect(clippy::vec_box, reason = "a connection has kilobytes, and is moved twice for each call")]
     connections: HashMap<Identity, Vec<Box<Connection>>>,
-    /// Closes those that nobody comes for.
+    /// The task that closes expired connections.
     sweeper: Option<JoinHandle<()>>,
 }
 
 struct Connection {
     sender: http1::SendRequest<reqwest::Body>,
-    /// Nothing once it has ended.
+    /// `None` once the connection has ended.
     driver: Option<http1::Connection<Stream, reqwest::Body>>,
     address: String,
     host: HeaderValue,
-    /// Of the certificate that it has shown.
+    /// The generation of the credentials that were used in the handshake.
     generation: u64,
     used: Instant,
 }
 
 impl Pool {
-    /// One that keeps up to `max_idle` connections to each member between calls.
+    /// Creates a pool that keeps up to `max_idle` idle connections per member.
     pub fn new(credentials: Credentials, max_idle: usize) -> Self {
         Self(Arc::new(Inner { credentials, max_idle, idle: Mutex::default() }))
     }
 
-    /// Makes a call, once. Whoever gives up on it ends its connection.
+    /// Sends a request without retries. Dropping the future closes its connection.
     ///
     /// # Errors
-    /// When no whole answer came in time. One with any status is no error.
+    /// When no complete response arrives in time. An HTTP error status is not an error.
     pub async fn post(&self, post: Post<'_>) -> Result<Response<Bytes>, PostError> {
         let (to, patience) = (post.to, post.timeout);
         let call = async {
@@ -192,7 +192,6 @@ impl fmt::Debug for Pool {
 
 impl Inner {
     fn idle(&self) -> MutexGuard<'_, Idle> {
-        // Each change is one step.
         self.idle.lock()
     }
 }

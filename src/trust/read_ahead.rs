@@ -15,7 +15,7 @@ const CAPACITY: usize = 64 * 1024;
 pub struct ReadAhead<S> {
     stream: S,
     buffer: BytesMut,
-    /// The last read returned all that its caller had room for, so more is probably waiting.
+    /// The last read filled the caller's buffer, so more data is probably waiting.
     is_bulk: bool,
 }
 

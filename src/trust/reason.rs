@@ -1,17 +1,16 @@
-//! What went wrong with a connection, for people.
+//! Readable messages for connection errors.
 
 use rustls::CertificateError;
 
 use super::identity::Identity;
 
-/// The chain of causes of a failed call as one sentence. Where the other side is not who it should be it says so, and what
-/// to compare.
+/// Formats the causes of a failed call as one sentence. For a rejected certificate, the message says what to check.
 pub fn why(error: &reqwest::Error) -> String {
-    // The outermost repeats the url, which the caller knows.
+    // The outermost error only repeats the URL, which the caller knows.
     causes(std::error::Error::source(error).unwrap_or(error))
 }
 
-/// As [`why`], of any error.
+/// As [`describe_http_error`], for any error.
 pub fn causes(error: &(dyn std::error::Error + 'static)) -> String {
     let mut causes: Vec<String> = Vec::new();
     let mut next = Some(error);
@@ -20,7 +19,7 @@ pub fn causes(error: &(dyn std::error::Error + 'static)) -> String {
             return text;
         }
         let text = cause.to_string();
-        // Wrappers repeat what they wrap.
+        // A wrapper may repeat the message of its source.
         if causes.last() != Some(&text) {
             causes.push(text);
         }
@@ -29,10 +28,10 @@ pub fn causes(error: &(dyn std::error::Error + 'static)) -> String {
     causes.join(": ")
 }
 
-/// What TLS has refused, which hides in an I/O error.
+/// Returns a message if `cause` is a certificate error, possibly wrapped in I/O errors.
 fn refusal(cause: &(dyn std::error::Error + 'static)) -> Option<String> {
     let mut cause = cause;
-    // An I/O error says that it is its inner error, and not that it has one.
+    // `io::Error::source` skips the error that it wraps.
     while let Some(inner) = cause.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref) {
         cause = inner;
     }

@@ -1,4 +1,4 @@
-//! Handshakes over real sockets between members, and those who are none.
+//! Handshakes over real sockets, between members and with non-members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,7 +36,8 @@ fn authority(secret: u8) -> CertificateAuthority {
     CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).expect("a secret makes an authority")
 }
 
-/// Somebody whose clock says `now`, with a certificate for `identity` by `signer`, who believes `believed`.
+/// Credentials that trust the CA `trusted`, with a certificate for `identity` from `signer` and a clock that shows
+/// `now`.
 fn member(
     identity: Identity,
     signer: &CertificateAuthority,
@@ -51,7 +52,7 @@ fn member(
     credentials
 }
 
-/// What each side comes to: whom the server sees, or that there is no connection.
+/// The client's identity as the server sees it, or an error if the handshake fails.
 async fn meet(
     server: &Credentials,
     strangers: bool,
@@ -122,7 +123,7 @@ async fn certificates_end_and_clocks_may_differ_by_a_day() {
         (NOW, NOW, true),
         (NOW - LIFETIME_MS + day, NOW, true),
         (NOW - LIFETIME_MS - 1000, NOW, false),
-        // Made by a node whose clock is ahead.
+        // Issued by a node whose clock is ahead.
         (NOW + day - 1000, NOW, true),
         (NOW + day + 1000, NOW, false),
     ] {
@@ -134,7 +135,7 @@ async fn certificates_end_and_clocks_may_differ_by_a_day() {
     }
 }
 
-/// While the cluster's secret is being changed.
+/// This happens during a rotation of the cluster secret.
 #[tokio::test]
 async fn two_authorities_are_believed_until_one_has_ended() {
     let (old, new) = (authority(1), authority(2));
@@ -158,7 +159,7 @@ async fn two_authorities_are_believed_until_one_has_ended() {
     assert!(node.believes(&proven(&new)));
 }
 
-/// A file server that answers with the number of the connection, and does what the path says.
+/// Starts a file server that responds with the number of the connection, and misbehaves as the path says.
 async fn numbering(credentials: &Credentials, closed: mpsc::UnboundedSender<()>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = format!("https://{}", listener.local_addr().expect("bound"));

@@ -1,7 +1,6 @@
-//! TLS towards users: the certificate that a node shows them, and whose certificates their clients believe.
+//! TLS for users: the certificate that a node presents, and the CAs that clients trust.
 //!
-//! It has nothing to do with the cluster's own authority: users' machines know the authorities of the world, or one that
-//! their operator gives them as a file.
+//! The CA for members plays no part here. Clients trust the public CAs, or a CA file from their operator.
 
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -16,21 +15,20 @@ use webpki::{EndEntityCert, KeyUsage};
 use super::crypto::{http, provider};
 use ringmaster_platform::local;
 
-/// What is offered in a handshake, the best first.
+/// The ALPN protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
-/// A certificate with its key, ready to be shown.
+/// A certificate and its key, loaded into a TLS server configuration.
 #[derive(Clone, Debug)]
 pub struct Pair {
     pub config: Arc<ServerConfig>,
-    /// When clients stop to believe it, in milliseconds since 1970; nothing for one that says never.
+    /// The expiry in milliseconds since the Unix epoch, or `None` if it cannot be determined.
     pub ends_ms: Option<u64>,
 }
 
 impl Pair {
     /// # Errors
-    /// When a file cannot be read, the key may be read by others than its owner, or the two do not go together: with what
-    /// to do.
+    /// When a file cannot be read, others than its owner can read the key, or the key does not match the certificate.
     pub fn read(certificate: &Path, key: &Path) -> anyhow::Result<Self> {
         let chain = certificates(certificate).with_context(|| {
             format!(
@@ -66,7 +64,7 @@ impl Pair {
     }
 }
 
-/// All of a PEM file, at least one.
+/// Reads all certificates of a PEM file. Fails if there are none.
 fn certificates(file: &Path) -> anyhow::Result<Vec<CertificateDer<'static>>> {
     let mut bytes = Vec::new();
     std::io::Read::read_to_end(&mut local::open_file(file)?, &mut bytes)?;
@@ -128,7 +126,7 @@ pub fn certificate_expiry_ms(der: &[u8]) -> Option<u64> {
     }
 }
 
-/// The authorities that this machine believes, read once. A machine without any believes nobody.
+/// The CAs that this machine trusts, read once. There may be none.
 fn of_this_machine() -> &'static RootCertStore {
     static ROOTS: OnceLock<RootCertStore> = OnceLock::new();
     ROOTS.get_or_init(|| {
@@ -151,7 +149,7 @@ fn roots(ca_file: Option<&Path>) -> anyhow::Result<RootCertStore> {
     Ok(roots)
 }
 
-/// The beginning of a client for users: it believes the authorities of this machine, and those in a PEM file.
+/// Returns a client builder that trusts this machine's CAs and those in the PEM file `ca_file`.
 ///
 /// # Errors
 /// When the file cannot be read, or holds no certificate.
@@ -163,7 +161,7 @@ pub fn for_users(ca_file: Option<&Path>) -> anyhow::Result<reqwest::ClientBuilde
     Ok(http().tls_backend_preconfigured(config))
 }
 
-/// Why a call failed for want of trust in who answered, in words for people; nothing where it failed otherwise.
+/// Returns a message if a call failed because the server's certificate was rejected or its port does not use TLS.
 pub fn distrust(error: &reqwest::Error) -> Option<String> {
     use rustls::CertificateError::{
         BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet,
@@ -193,8 +191,8 @@ pub fn distrust(error: &reqwest::Error) -> Option<String> {
     }
 }
 
-/// What TLS has to say of an error, however it is wrapped. One of input and output gives the one inside as its own, and
-/// leaves it out of its causes.
+/// Finds a rustls error among the causes. `io::Error::source` skips the error that it wraps, so I/O errors are
+/// unwrapped separately.
 fn found<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
     if let Some(found) = error.downcast_ref() {
         return Some(found);

@@ -1,7 +1,7 @@
-//! Certificates for users from the cluster's own authority, for those who have none of an authority that the world knows.
+//! The cluster's CA for user-facing certificates, for operators without a certificate from a public CA.
 //!
-//! It is another authority than the one between machines, with another key, so that no member's certificate is ever taken for
-//! a node's towards users, and none of these for a member's. Browsers do not know Ed25519, hence the other curve.
+//! Its key differs from that of the CA for members, so that neither kind of certificate is accepted as the other. It
+//! uses P-256, because browsers do not support Ed25519.
 
 use std::time::Duration;
 
@@ -19,10 +19,11 @@ use super::ca::set_time;
 use super::crypto::provider;
 use ringmaster_protocol::secret::ClusterSecret;
 
-/// How long a certificate holds: under the 825 days after which Apple's systems refuse any.
+/// How long a certificate is valid. Apple's systems reject lifetimes above 825 days.
 pub const USERS_LIFETIME_MS: u64 = 365 * 24 * 3600 * 1000;
 
-/// Signs what nodes show users. Its key follows from the cluster secret, so it is the same wherever that is.
+/// Signs the certificates that nodes present to users. Its key is derived from the cluster secret, so it is the same on
+/// every node.
 pub struct UsersCa(CertifiedIssuer<'static, KeyPair>);
 
 /// A certificate with its key, each in PEM.
@@ -33,9 +34,9 @@ pub struct Issued {
 
 impl UsersCa {
     /// # Errors
-    /// When the cryptography refuses the key, which it does for no secret.
+    /// When the cryptography library rejects the derived key, which no secret causes.
     pub fn new(secret: &ClusterSecret) -> anyhow::Result<Self> {
-        // One seed of four billion is no number of the curve's.
+        // One seed in four billion is not a valid P-256 scalar.
         let key = (0..8)
             .find_map(|turn| p256::SecretKey::from_slice(&secret.derive(&format!("users' authority {turn}"))).ok())
             .context("cannot derive a valid CA key from the cluster secret")?;
@@ -49,7 +50,7 @@ impl UsersCa {
         Ok(Self(CertifiedIssuer::self_signed(params, KeyPair::try_from(&PrivatePkcs8KeyDer::from(der.as_bytes()))?)?))
     }
 
-    /// What clients are given to believe, in PEM.
+    /// Returns the CA certificate for clients to trust, in PEM.
     pub fn certificate(&self) -> String {
         self.0.pem()
     }
@@ -68,10 +69,11 @@ impl UsersCa {
         verify().is_some()
     }
 
-    /// A certificate for a node's names and addresses, with a new key, from a day before `now_ms` (since the Unix epoch) on.
+    /// Issues a new key and a certificate for a node's names and addresses, valid from a day before `now_ms` (Unix
+    /// time).
     ///
     /// # Errors
-    /// When one of the names cannot stand in a certificate.
+    /// When a name is not valid in a certificate.
     pub fn issue(&self, names: &[String], now_ms: u64) -> anyhow::Result<Issued> {
         let mut params = CertificateParams::new(names)?;
         params.distinguished_name = DistinguishedName::new();

@@ -1,10 +1,10 @@
-//! Some copies in one number, so that two lists of them are compared at the cost of one comparison.
+//! A checksum over a set of copies, so that two sets can be compared in one step.
 
 use sha2::{Digest as _, Sha256};
 
 use crate::{BlobId, CopyId};
 
-/// How many copies, and the sum of a hash of each: the same for the same copies, in whatever order they came and went.
+/// The number of copies and the sum of their hashes. It is independent of the order of additions and removals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CopySum {
     pub copies: u64,
@@ -17,7 +17,7 @@ impl CopySum {
         self.sum = self.sum.wrapping_add(hash(blob_id, copy_id));
     }
 
-    /// Takes off what was added.
+    /// Removes a copy that was added.
     pub fn take_off(&mut self, blob_id: BlobId, copy_id: CopyId) {
         self.copies = self.copies.wrapping_sub(1);
         self.sum = self.sum.wrapping_sub(hash(blob_id, copy_id));

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-/// The storage, or what is stored, is broken. Never an answer to a user: during `apply` it stops the process,
-/// because a replica that goes on without a change that the others made has parted from them.
+/// A storage failure or corrupt data. It is never a response to a user: during `apply` it stops the process, because a
+/// replica that skipped a change would diverge from the others.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault(pub String);
 

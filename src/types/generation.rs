@@ -1,4 +1,5 @@
-//! Generations tell a recovered cluster from the cluster that it replaced, although both have the same id and secret.
+//! Generations distinguish a recovered cluster from the cluster that it replaced, although both have the same id and
+//! secret.
 
 use std::cmp::Ordering;
 use std::fmt;

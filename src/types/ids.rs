@@ -6,7 +6,7 @@ use crate::Fault;
 use crate::record::declare::{numbered, record, transparent};
 use crate::record::{Payload, Value, Wire, Writer, bad};
 
-/// The largest id, version or fence that a backup may bring: what a JSON number holds.
+/// The largest id, version or fence that a backup may contain: the largest safe integer in JSON.
 pub const MAX_ID: u64 = (1 << 53) - 1;
 
 macro_rules! number {
@@ -73,7 +73,7 @@ number! {
     NodeId
 }
 number! {
-    /// A file server, given at its first registration and bound to the UUID in its data directory.
+    /// A file server's id, assigned at its first registration and bound to the UUID in its data directory.
     ServerId
 }
 number! {
@@ -81,7 +81,7 @@ number! {
     Epoch
 }
 number! {
-    /// A file or a directory. Never changes and is never given twice.
+    /// The id of a file or directory. It never changes and is never reused.
     FileId
 }
 number! {
@@ -89,12 +89,12 @@ number! {
     UserId
 }
 number! {
-    /// A group of users. Its number is one of those that accounts get, so that a grant to either says whom it is to.
+    /// A group of users. Groups and accounts share one id space, so a grant's id identifies either.
     GroupId
 }
 
 impl GroupId {
-    /// As the one to whom something is granted.
+    /// The group's id as the recipient of a grant.
     pub const fn grantee(self) -> UserId {
         UserId(self.0)
     }
@@ -105,7 +105,7 @@ number! {
     Version
 }
 number! {
-    /// From a replicated counter that only grows; each lock has one.
+    /// A lock's fencing token, from a replicated counter that only grows.
     Fence
 }
 number! {
@@ -114,12 +114,12 @@ number! {
     ClusterTime
 }
 number! {
-    /// Milliseconds since the Unix epoch by the leader's wall clock: for people to see, never to decide by.
+    /// Unix milliseconds by the leader's wall clock. For display only, never for decisions.
     WallTime
 }
 
 wide! {
-    /// An immutable run of bytes that versions of files name.
+    /// An immutable byte sequence that file versions reference.
     ContentId
 }
 wide! {
@@ -127,50 +127,50 @@ wide! {
     BlobId
 }
 wide! {
-    /// One copying of a blob to one server. Fresh for each attempt, so that a late `DELETE` cannot hit a newer copy.
+    /// One copy of a blob on one server. New for each attempt, so that a late `DELETE` cannot hit a newer copy.
     CopyId
 }
 wide! {
-    /// The identity of a cluster, made at bootstrap.
+    /// The identity of a cluster, generated at bootstrap.
     ClusterId
 }
 wide! {
-    /// The identity of a file server's data directory, made when the directory was.
+    /// The identity of a file server's data directory, generated when the directory is initialized.
     ServerUuid
 }
 wide! {
-    /// One coming of a file server: random, made and kept on its disk before it asks to be admitted. Whoever knows the
-    /// last one goes on with the very data directory that was admitted, and not with an older image or a copy of it.
+    /// A random id for one registration of a file server, persisted before the request is sent. Knowing the last one
+    /// proves that a server has the admitted data directory, not an older image or a clone.
     Incarnation
 }
 
 wide! {
-    /// An MD5 digest: nothing is safe by it, and clients of S3 compare it.
+    /// An MD5 digest, which S3 clients compare. No security property depends on it.
     Md5
 }
 
 wide! {
-    /// What a program calls itself by: random, and no secret.
+    /// The random, public id of an access key.
     AccessKey
 }
 
 wide! {
-    /// A join token: random.
+    /// The random id of a join token.
     TokenId
 }
 
 wide! {
-    /// One backup's claim that no garbage goes while it runs.
+    /// The id of a hold, which suspends garbage deletion during a backup.
     HoldId
 }
 
 wide! {
-    /// What the secret part of a lock's token is made from, together with the cluster's secret: so a token can be told
-    /// again, and not by who reads the store.
+    /// Combined with the cluster secret to derive the secret part of a lock token. A node can thus reproduce the token,
+    /// but a reader of the store cannot.
     LockSeed
 }
 
-/// What a cluster secret is called where it must not be shown: 64 bits that follow from it, and lead nowhere.
+/// A one-way 64-bit fingerprint that identifies a cluster secret without revealing it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SecretId(pub u64);
 
@@ -191,7 +191,7 @@ impl fmt::Display for SecretId {
 transparent!(SecretId, u64);
 
 impl Version {
-    /// The one after it.
+    /// The next version.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
@@ -199,14 +199,14 @@ impl Version {
 }
 
 impl ClusterTime {
-    /// This time and `ms` milliseconds more, stopping at the largest time there is.
+    /// Adds `ms` milliseconds, saturating at the maximum.
     #[must_use]
     pub fn plus_ms(self, ms: u64) -> Self {
         Self(self.0.saturating_add(ms))
     }
 }
 
-/// A key of Ed25519 by which signatures are checked.
+/// An Ed25519 key for verifying signatures.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PublicKey(pub [u8; 32]);
 
@@ -280,7 +280,7 @@ record! {
 }
 
 record! {
-    /// One extent of a content, by the byte that it begins with.
+    /// Identifies an extent by its content and start offset.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub struct ExtentAt as "place of an extent" {
         pub content_id: ContentId = 1,
@@ -289,12 +289,12 @@ record! {
 }
 
 impl ContentId {
-    /// The content that a commit brings in one piece has the number of its blob: both are fresh, and one is enough.
+    /// A content committed as a single blob reuses the blob's id, which is already unique.
     pub const fn of(blob: BlobId) -> Self {
         Self(blob.0)
     }
 
-    /// Where its bytes begin.
+    /// The position of the content's first extent.
     pub const fn start(self) -> ExtentAt {
         ExtentAt { content_id: self, offset: 0 }
     }
@@ -317,7 +317,7 @@ record! {
 }
 
 numbered! {
-    /// What a grant gives. `Write` includes `Read`.
+    /// The access that a grant allows. `Write` includes `Read`.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Permission as "permission" {
         Read = 1,
@@ -326,12 +326,12 @@ numbered! {
 }
 
 numbered! {
-    /// How far down the lock of a directory holds.
+    /// The scope of a directory lock.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Depth as "depth" {
-        /// For the directory itself: which names it has, and its properties.
+        /// Locks only the directory's list of entries and its properties.
         Zero = 1,
-        /// For all that is below it as well, also what comes later.
+        /// Also locks all descendants, including those created later.
         Infinity = 2,
     }
 }

@@ -1,41 +1,40 @@
 //! Bugs for the tests to catch.
 //!
-//! A suite that finds nothing says little unless it is known what it would have found. Each [`InjectedBug`] is a mistake that
-//! somebody could have made, at the place where it would have been made: `is_injected` guards the line that prevents it. A
-//! test plants one, by the hidden key `test.plant`, and the tests that are there for it have to fail;
-//! `docs/develop/testing.md` says which do. A process has one bug at most, from its start to its end. Only a build with the feature
-//! `plants` can have one: in any other `is_injected` is false when it is compiled, and nothing is left of what it guards.
+//! Injected bugs prove that the tests can fail. Each [`InjectedBug`] is a plausible mistake, and `is_injected` guards
+//! the line that prevents it. A test injects one through the hidden key `test.plant`, and the tests listed for it in
+//! `docs/develop/testing.md` must then fail. A process has at most one bug, for its entire lifetime. Without the
+//! feature `injected-bugs`, `is_injected` is constantly false and the faulty paths are compiled out.
 
 use std::fmt;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// A bug. Its name is the variant's in snake case.
+/// A bug that tests can inject. Its name is the variant's name in snake case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InjectedBug {
     /// The Raft log is handed to the kernel but never synced.
     NoLogSync,
-    /// A copy counts, and a receipt is taken, whatever epoch of its server it comes from.
+    /// Copies and receipts are accepted regardless of their server's epoch.
     NoEpochCheck,
-    /// A change of a file's copies takes effect on copies that it was not made for.
+    /// A placement change is applied even if the file's copies have changed since it was planned.
     NoPlacementRevCheck,
-    /// A deletion takes whichever copy of the blob it finds.
+    /// A deletion removes any copy of the blob, ignoring the copy id.
     DeleteWithoutCopyId,
-    /// Nobody remembers that an operation took effect.
+    /// No idempotency record is stored for an applied operation.
     LostOperationRecord,
-    /// Each node enters the time of its own clock.
+    /// Each node uses its own wall clock when it applies an entry.
     WallClockInApply,
-    /// A file is off the list of repairs before its repair is known to hold.
+    /// A file leaves the repair queue before its repair is confirmed.
     EarlyDequeue,
-    /// A node answers with whatever it has applied.
+    /// A node serves reads from its local state, without ReadIndex.
     ReadWithoutReadIndex,
-    /// A snapshot's mark is installed, and its rows are not.
+    /// A snapshot is marked as installed, but its rows are not installed.
     TornSnapshotInstall,
-    /// A query sees one state when it looks at the first rows and another at the next.
+    /// A query reads its first rows from one state and later rows from another.
     QueryOverTwoSnapshots,
-    /// A capability is good for any call.
+    /// Any capability is accepted for any call.
     CapabilityNotChecked,
-    /// A lock is open when its time is over, though no entry of the log has ended it.
+    /// A lock is treated as released at its deadline, although no log entry has expired it.
     LockExpiredByTheClock,
     /// A file server acknowledges a blob file without syncing its contents.
     #[doc(hidden)]
@@ -122,10 +121,10 @@ impl FromStr for InjectedBug {
     }
 }
 
-/// The number of the bug, 0 where there is none.
+/// The number of the injected bug, or 0 for none.
 static PLANTED: AtomicU8 = AtomicU8::new(0);
 
-/// Plants a bug in this process, before anything else runs.
+/// Injects a bug into this process. Call it before anything else runs.
 pub fn set(plant: InjectedBug) {
     PLANTED.store(plant.number(), Ordering::Relaxed);
 }

@@ -21,7 +21,7 @@ pub struct FilePath {
     components: Vec<String>,
 }
 
-/// Why a text is no path. The sentence says what to do.
+/// The reason why a path is invalid. The message says what to do.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PathError(pub &'static str);
 
@@ -37,7 +37,7 @@ impl FilePath {
     /// Reads a path with or without a leading slash; `/` is the root.
     ///
     /// # Errors
-    /// When a component is not allowed, or the whole is too long or too deep.
+    /// If a component is not allowed, or the path is too long or too deep.
     pub fn parse(text: &str) -> Result<Self, PathError> {
         if text.is_empty() {
             return Err(PathError("the path is empty: name a file, or / for the root"));
@@ -67,13 +67,13 @@ impl FilePath {
         self.components.is_empty()
     }
 
-    /// The parent and the last component; nothing for the root.
+    /// The parent and the last component; `None` for the root.
     pub fn split_last(&self) -> Option<(&[String], &str)> {
         self.components.split_last().map(|(last, parents)| (parents, last.as_str()))
     }
 
-    /// Builds a path from components that were checked before, as those are that the store names. Nothing where they are
-    /// too many or too long together: a path that does not read back as itself would stop every node that reads the log.
+    /// Builds a path from validated components, such as names from the store. `None` if it would be too deep or too
+    /// long: a path that cannot be parsed again would stop every node that reads the log.
     #[doc(hidden)]
     pub fn from_components(components: Vec<String>) -> Option<Self> {
         let bytes: usize = components.iter().map(|component| component.len() + 1).sum();
@@ -81,12 +81,12 @@ impl FilePath {
     }
 }
 
-/// Whether it can be one component of a path.
+/// Whether `name` is a valid path component.
 pub fn is_component(name: &str) -> bool {
     !name.contains('/') && check_component(name).is_ok()
 }
 
-/// In the one spelling that it is written in.
+/// Only the canonical spelling, which `Display` writes, is accepted.
 impl Value for FilePath {
     const WIRE: Wire = Wire::Bytes;
 

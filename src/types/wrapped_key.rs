@@ -6,10 +6,10 @@ use crate::SecretId;
 use crate::record::declare::record;
 
 record! {
-    /// The data key, from which follows what must outlive a change of the cluster secret.
+    /// The encrypted data key. Secrets that must survive a rotation of the cluster secret derive from it.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct WrappedKey as "data key" {
-        /// The cluster secret that opens it.
+        /// The cluster secret that decrypts the key.
         pub by: SecretId = 1,
         pub sealed: Vec<u8> = 2,
     }

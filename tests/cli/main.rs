@@ -1,4 +1,4 @@
-//! The command line as a script sees it: exit codes, what stands on which output, and what is left on the disk.
+//! The command line as a script sees it: exit codes, standard output and error, and the files left on disk.
 
 mod parallel;
 mod portability;
@@ -18,7 +18,7 @@ use url::Url;
 
 const TOKEN: &str = "token-that-nobody-may-see";
 
-/// A user with a home of their own.
+/// A user with a temporary home directory.
 struct User {
     home: TempDir,
     url: Url,
@@ -44,7 +44,7 @@ impl User {
         command
     }
 
-    /// Runs a command to its end, while the scripted node answers on this thread's runtime.
+    /// Runs a command to completion while the scripted node responds on this thread's runtime.
     async fn run(&self, arguments: &[&str]) -> Output {
         finish(self.command(arguments)).await
     }
@@ -109,7 +109,7 @@ async fn wrong_usage_is_2_and_help_is_0() {
     for arguments in [&["put", "a"][..], &["frobnicate"], &["get", "/a/../b"], &["--url", "ftp://a", "ls"], &[]] {
         assert_eq!(code(&user.run(arguments).await), 2, "{arguments:?}");
     }
-    // Found out by the command itself.
+    // Usage errors that the command detects after parsing.
     for file in ["a.jpg", "./a.jpg", "../a.jpg"] {
         let error = err(&user.run(&["put", file]).await);
         assert!(error.contains("<REMOTE> is missing") && error.contains(&format!("put {file} /")), "{error}");
@@ -181,7 +181,7 @@ async fn a_login_is_kept_and_used_and_its_token_not_shown() {
     assert_eq!(code(&user.run(&["locks"]).await), 1, "the login was forgotten");
 }
 
-/// Two users at two clusters: each command goes where its profile says, with that login and no other.
+/// With two users at two clusters, each command uses only the nodes and login of its profile.
 #[tokio::test]
 async fn a_profile_is_a_login_and_its_nodes() {
     let script = |_: usize, seen: &ringmaster_harness::scripted::Seen| match seen.path() {
@@ -410,7 +410,7 @@ async fn what_an_admin_asks_for_is_sent_as_it_is_written() {
     assert_eq!(last(&node), br#"{"stop":true}"#[..]);
 }
 
-/// They follow from the same tree of commands as the program does.
+/// Both are generated from the program's own command tree.
 #[tokio::test]
 async fn completions_and_manual_pages_know_each_command() {
     let user = User::of(&nobody().await);

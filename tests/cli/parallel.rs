@@ -1,4 +1,4 @@
-//! A large file travels in several streams, or in one if the server cannot do more.
+//! Large files are transferred in parallel streams, or in one stream if the server supports no more.
 
 use std::ops::Range;
 use std::os::unix::fs::FileExt;

@@ -1,4 +1,4 @@
-//! Trees and downloads: what is there afterwards, and what is not.
+//! Recursive transfers and downloads, and the files that they leave behind.
 
 use std::process::Command;
 

@@ -1,4 +1,4 @@
-//! A file server that is down is not out: for a while it is waited for, and comes back with all that it has.
+//! A file server that is down gets a grace period, in which it can return with all its copies.
 
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
@@ -13,21 +13,21 @@ use crate::repair::{admin_post, brisk, fill};
 
 use ringmaster_harness::{Cluster, Setup, files_below, noise, packed_below, until};
 
-/// Nothing was copied, nothing read.
+/// Asserts that repair has neither copied nor verified anything.
 pub(crate) async fn expect_nothing_moved(cluster: &Cluster) {
     for count in ["ringmaster_repair_copies_total", "ringmaster_repair_verified_total"] {
         assert_eq!(sum(cluster, count).await, 0, "{count}");
     }
 }
 
-/// A number that a file server tells Prometheus.
+/// Reads a Prometheus metric of file server `at`.
 pub(crate) async fn told(cluster: &Cluster, at: usize, name: &str) -> Option<u64> {
     let text = cluster.try_metrics(&cluster.servers[at]).await?;
     let line = text.lines().find(|line| line.split(' ').next() == Some(name))?;
     line.split(' ').nth(1)?.parse().ok()
 }
 
-/// As [`fill`], many at once.
+/// Like [`fill`], with concurrent writes.
 pub(crate) async fn fill_quickly(cluster: &Cluster, files: u64) {
     let writes = (0..files).map(async |number| {
         let call = format!("/write?path=/f{number}");
@@ -37,13 +37,13 @@ pub(crate) async fn fill_quickly(cluster: &Cluster, files: u64) {
     stream::iter(writes).buffer_unordered(16).collect::<Vec<()>>().await;
 }
 
-/// Each one is stopped as `systemctl restart` does it, and stays away until it is declared down. `RINGMASTER_TEST_FILES=100000` is
-/// the full size.
+/// Each server is stopped as by `systemctl restart`, and stays stopped until it is declared down.
+/// `RINGMASTER_TEST_FILES=100000` is the full size.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_request() {
     let setup = brisk(3, 4).with_grace_periods("1s", "5m");
     let mut cluster = Cluster::set_up(setup).await;
-    // What is written meanwhile goes to three of four, and is not to be levelled out here.
+    // Writes during a restart go to three of the four servers, which must not trigger rebalancing.
     admin_post(&cluster, "/admin/policy", json!({"rebalance_percent": 0})).await;
     fill_quickly(&cluster, from_environment("RINGMASTER_TEST_FILES", 40)).await;
     let traffic = Traffic::start(&cluster, "traffic", Duration::from_millis(20));
@@ -54,7 +54,7 @@ async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_reques
         cluster.wait_state(at, "down").await;
         let row = cluster.ring_row(at).await;
         assert!(row["awaited_ms"].as_u64().is_some_and(|left| left > 200_000), "it said so when it stopped: {row}");
-        // Longer than one that died is waited for.
+        // Longer than the grace period of a crashed server.
         tokio::time::sleep(Duration::from_secs(2)).await;
         traffic.goes_on(20).await;
         cluster.servers[at].start();
@@ -68,7 +68,7 @@ async fn a_rolling_restart_of_all_file_servers_moves_nothing_and_fails_no_reques
     cluster.wait_whole(&cluster.admin, 2).await;
     expect_nothing_moved(&cluster).await;
 
-    // All that a server has is compared by sums alone.
+    // A server's inventory is compared by checksums alone.
     cluster.servers[0].kill();
     cluster.servers[0].start();
     until("what it has was compared", async || {
@@ -98,7 +98,7 @@ async fn a_server_that_died_is_waited_for_and_then_replaced() {
     let setup = brisk(3, 4).with_grace_periods("6s", "5m");
     let mut cluster = Cluster::set_up(setup).await;
     fill(&cluster, "f", 40).await;
-    // Back in time: as if nothing had been.
+    // A return within the grace period changes nothing.
     cluster.servers[1].kill();
     cluster.wait_state(1, "down").await;
     assert!(cluster.ring_row(1).await["awaited_ms"].is_u64());
@@ -107,7 +107,7 @@ async fn a_server_that_died_is_waited_for_and_then_replaced() {
     cluster.wait_whole(&cluster.admin, 2).await;
     expect_nothing_moved(&cluster).await;
 
-    // Not back in time.
+    // The grace period expires.
     let killed = Instant::now();
     cluster.servers[1].kill();
     cluster.wait_state(1, "down").await;
@@ -115,7 +115,7 @@ async fn a_server_that_died_is_waited_for_and_then_replaced() {
     assert!(killed.elapsed() >= WAIT, "after {:?}", killed.elapsed());
     cluster.wait_whole(&cluster.admin, 2).await;
 
-    // Nobody has to wait who knows better.
+    // An operator can skip the grace period.
     let server_id = cluster.ring_row(2).await["server_id"].clone();
     let copies = sum(&cluster, "ringmaster_repair_copies_total").await;
     out(&cluster, &["ring", "restart", &server_id.to_string(), "--within", "1h"], 0);
@@ -128,8 +128,8 @@ async fn a_server_that_died_is_waited_for_and_then_replaced() {
     assert!(sum(&cluster, "ringmaster_repair_copies_total").await > copies);
 }
 
-/// What was acknowledged was synced; but disks have lied about that. So it counts only once it is compared with the records, and
-/// what was written last is read; the rest is not.
+/// Acknowledged copies were synced, but disks can lose synced writes. After a power cut, copies count only once they
+/// are compared with their records. Only the most recent ones are read.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
     let mut cluster = Cluster::set_up(brisk(1, 2)).await;
@@ -145,14 +145,14 @@ async fn what_was_there_in_a_power_cut_counts_once_its_server_vouches_for_it() {
         assert_eq!(cluster.metric(0, "ringmaster_repair_verified_total").await, 0);
         assert_eq!(cluster.metric(0, "ringmaster_repair_copies_total").await, copied);
     };
-    // The machine restarts after the server has ended in good order.
+    // The machine reboots after a clean shutdown of the server.
     signal(&cluster.servers[0], "-TERM");
     cluster.servers[0].wait_exit().await;
     cluster.wait_state(0, "down").await;
     cluster.servers[0].change_identity("boot", "another");
     cluster.servers[0].start();
     expect(&cluster, 1, 0).await;
-    // And without that, with two copies that are not what was written, and one that is not there at all.
+    // It reboots after a crash, with two corrupt copies and a missing one.
     cluster.servers[0].kill();
     cluster.wait_state(0, "down").await;
     cluster.servers[0].change_identity("boot", "another");
@@ -193,11 +193,12 @@ async fn a_plan_says_what_would_be_lost_and_moved_and_does_nothing() {
     assert_eq!(cluster.get(0, "/ring").await.1["order"], order);
 }
 
-/// Each file server sends a heartbeat to each node every second: the list of all of them goes only to who has another one.
+/// Every file server sends a heartbeat to every node each second, so the response includes the server list only if the
+/// sender's list differs.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_list_of_servers_is_told_once() {
     let mut cluster = Cluster::set_up(brisk(1, 2)).await;
-    // The cluster counts it from its own commit on, and the server writes down who it is a moment later.
+    // The server saves its identity shortly after the cluster commits its registration.
     let mut kept = Value::Null;
     until("the server has written down who it is", async || {
         kept = cluster.servers[0].identity();
@@ -213,7 +214,7 @@ async fn the_list_of_servers_is_told_once() {
         let sent = server.post(format!("{}/heartbeat", cluster.member_url(0))).json(&beat).send().await;
         sent.expect("an answer").json().await.expect("JSON")
     };
-    // A node looks at the list again and again: who has just been let in is in it from the next time on.
+    // A node refreshes its list periodically, so a new server appears after the next refresh.
     let mut first = Value::Null;
     until("both are in the list", async || {
         first = beat(&cluster, 0).await;

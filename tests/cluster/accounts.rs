@@ -1,5 +1,5 @@
-//! Who gets an account: the first by the setup code, the next by what the policy asks for, a lost admin by the cluster
-//! secret.
+//! Account creation: the first account needs the setup code, later ones follow the policy, and the cluster secret
+//! recovers an admin.
 
 use std::process::{Command, Output};
 
@@ -15,7 +15,7 @@ async fn signup(cluster: &Cluster, node: usize, name: &str, more: &Value, key: &
     (answer.status().as_u16(), answer.json().await.expect("JSON"))
 }
 
-/// The program's own client, as `user` where one is given.
+/// Runs the CLI, as `user` if given.
 pub(crate) fn ringmaster(cluster: &Cluster, user: Option<&User>, arguments: &[&str]) -> Output {
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
@@ -27,7 +27,7 @@ pub(crate) fn ringmaster(cluster: &Cluster, user: Option<&User>, arguments: &[&s
     command.env("no_proxy", "*").output().expect("the binary runs")
 }
 
-/// What it prints, where it ends with that exit code; its standard error, where that is none.
+/// Runs the CLI and asserts its exit code. Returns standard output for code 0, and otherwise standard error.
 #[track_caller]
 pub(crate) fn out(cluster: &Cluster, user: Option<&User>, arguments: &[&str], code: i32) -> String {
     let output = ringmaster(cluster, user, arguments);
@@ -49,7 +49,7 @@ async fn the_first_account_takes_the_setup_code_and_no_other_does() {
     let secret_file = secret_file.to_str().expect("UTF-8");
     assert_eq!(out(&cluster, None, &["setup-code", "--secret-file", secret_file], 0), format!("{code}\n"));
 
-    // What a page elsewhere can have a browser send, in any form that it does not ask about first.
+    // Cross-origin requests that a browser sends without a preflight.
     let body = json!({"username": "mallory", "password": PASSWORD, "setup_code": code}).to_string();
     for said in
         [None, Some("text/plain"), Some("application/x-www-form-urlencoded"), Some("multipart/form-data; boundary=a")]
@@ -81,7 +81,7 @@ async fn the_first_account_takes_the_setup_code_and_no_other_does() {
     cluster.admin = cluster.log_in("ann").await;
     assert_eq!(cluster.get(2, "/admin/policy").await.1["signup_mode"], "open");
 
-    // A node that starts again does not show it any more.
+    // A restarted node no longer logs the code.
     let told = |log: &str| log.matches(&code).count();
     let before = told(&cluster.nodes[0].log_text());
     cluster.nodes[0].kill();
@@ -99,7 +99,7 @@ async fn later_accounts_take_what_the_policy_asks_for() {
     assert_eq!((status, answer["code"].as_str()), (403, Some("forbidden")), "{answer}");
     assert_eq!(cluster.post(&bob, 0, "/admin/invites", &json!({})).await.0, 403);
 
-    // A repeat under the same key is the same invitation.
+    // A retry with the same idempotency key returns the same invitation.
     let make = async |node: usize| {
         let request = cluster.http.post(format!("{}/admin/invites", cluster.url(node))).header("Idempotency-Key", "i");
         let answer = request.bearer_auth(&cluster.admin.token).json(&json!({})).send().await.expect("an answer");
@@ -115,7 +115,7 @@ async fn later_accounts_take_what_the_policy_asks_for() {
     let with = json!({"invite": made["invite"]});
     let (status, answer) = signup(&cluster, 2, "eve", &json!({"invite": "0".repeat(40)}), "2").await;
     assert_eq!(status, 403, "{answer}");
-    // A name that is taken uses nothing up.
+    // A name conflict does not consume the invitation.
     assert_eq!(signup(&cluster, 0, "bob", &with, "3").await.0, 409);
     let (status, eve) = signup(&cluster, 0, "eve", &with, "4").await;
     assert_eq!(status, 201, "{eve}");
@@ -123,7 +123,7 @@ async fn later_accounts_take_what_the_policy_asks_for() {
     assert_eq!(signup(&cluster, 1, "eva", &with, "5").await.0, 403, "it is used up");
     assert_eq!(cluster.get(0, "/admin/invites").await.1, json!({"invites": []}));
 
-    // The same by hand, and one that is taken back.
+    // Creating and revoking invitations with the CLI.
     let invite = out(&cluster, Some(&cluster.admin), &["invite", "make", "--ttl", "1h"], 0);
     let row = out(&cluster, Some(&cluster.admin), &["invite", "ls"], 0);
     let id = row.lines().nth(1).and_then(|line| line.split_whitespace().next()).expect("an id").to_owned();
@@ -164,7 +164,7 @@ async fn whoever_has_the_secret_gives_a_lost_admin_a_new_password() {
         cluster.post(&bob, 0, "/login", &json!({"username": name, "password": password})).await.0
     };
     assert_eq!((login("admin", PASSWORD).await, login("admin", "another good one").await), (401, 200));
-    // Another one becomes an admin.
+    // Another user is promoted to admin.
     assert_eq!(cluster.get_as(&bob, 0, "/admin/policy").await.0, 403);
     reset("bob", secret, 0);
     let (_, bob) = cluster.post(&bob, 0, "/login", &json!({"username": "bob", "password": "another good one"})).await;

@@ -1,4 +1,4 @@
-//! What an admin changes of a running cluster, over HTTP and with the program's own client.
+//! Administration of a running cluster over HTTP and with the CLI.
 
 use std::process::{Command, Output};
 
@@ -84,7 +84,7 @@ async fn a_server_is_drained_taken_back_and_removed() {
         cluster.put(&cluster.admin, node, "/write?path=/a", "bytes", &[("ringmaster-routing", "forward")]).await;
     assert_eq!(status, 201, "{written}");
     let holder = written["replicas"][0]["server_id"].as_u64().expect("a server").to_string();
-    // Once its files are moved it may be removed; before, it may not.
+    // The server can be removed only after its files have moved.
     out(&cluster, &["ring", "drain", &holder], 0);
     let removal = cluster_command(&cluster, &["ring", "remove", &holder]);
     assert!(matches!(removal.status.code(), Some(0 | 1)), "{removal:?}");
@@ -109,7 +109,7 @@ async fn a_dead_server_is_seen() {
     .await;
     let replication = cluster.get(node, "/replication").await.1;
     assert_eq!(replication["pending"], 1, "{replication}");
-    // An order that cannot be carried out is told so at once, and what holds up the rest stands in the status.
+    // An impossible request is rejected at once, and the status explains what blocks the remaining work.
     let refused = out(&cluster, &["ring", "rebalance"], 1);
     assert!(refused.contains(&is_down) && refused.contains("add a file server"), "{refused}");
     assert!(replication["held_up"].as_str().is_some_and(|why| why.contains(&is_down)), "{replication}");
@@ -144,7 +144,8 @@ pub(crate) fn prepared_command(cluster: &Cluster, arguments: &[&str]) -> Command
     command
 }
 
-/// Standard output of a command that is done, standard error of one that is refused.
+/// Runs the CLI as the admin and asserts its exit code. Returns standard output for code 0, and otherwise standard
+/// error.
 pub(crate) fn out(cluster: &Cluster, arguments: &[&str], code: i32) -> String {
     let output = cluster_command(cluster, arguments);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();

@@ -43,7 +43,7 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
     let known: Value =
         http.post(format!("{url}/login")).json(&login).send().await.expect("an answer").json().await.expect("JSON");
     let token = known["token"].as_str().expect("the password is right");
-    // The file server may need a moment to be let in.
+    // The file server may need a moment to register.
     until("a file is stored", async || {
         let sent = http.put(format!("{url}/write?path=/note")).bearer_auth(token).body("hello").send().await;
         sent.expect("an answer").status() == StatusCode::CREATED
@@ -56,7 +56,7 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
     let (code, said) = refused(&folder, &["--port", "7999"]);
     assert!(code == Some(2) && said.contains("omit --port"), "another port than it has: {code:?} {said}");
 
-    // What is somebody else's stays as it is.
+    // A folder with unrelated files is left unchanged.
     let other = home.path().join("other");
     fs::create_dir(&other).expect("made");
     fs::write(other.join("cluster.secret"), "precious").expect("written");
@@ -64,7 +64,7 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
     assert!(code == Some(2) && said.contains("is not empty"), "{code:?} {said}");
     assert_eq!(fs::read_to_string(other.join("cluster.secret")).expect("still there"), "precious");
 
-    // Killed, and started as before.
+    // Restart after a kill.
     drop(alone);
     let (mut alone, told) = start(&folder, &[]);
     assert!(told.get("password").is_none() && told["url"] == url.as_str(), "{told}");
@@ -76,7 +76,7 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
     let ended = Command::new("kill").arg(alone.pid().to_string()).status().expect("kill is there");
     assert!(ended.success() && alone.wait_exit() == Some(0), "SIGTERM is a good end");
 
-    // Somebody has had a look at the secret.
+    // Rotate the secret, as after a leak.
     let config = folder.join("directory.toml");
     let mut rotate = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     let rotated = rotate.args(["key-rotate", "--stolen", "--config"]).arg(config).output().expect("it runs");
@@ -92,7 +92,7 @@ async fn a_drive_of_ones_own_needs_a_folder_and_nothing_else() {
     until("the file is read", async || read(&token).await == StatusCode::OK).await;
 }
 
-/// One machine becomes three, and outlives the first of them.
+/// The cluster grows from one machine to three, and survives the loss of the first.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drive_grows_without_moving_a_file() {
     let home = tempfile::tempdir().expect("a folder");
@@ -155,7 +155,7 @@ async fn a_drive_grows_without_moving_a_file() {
         None => false,
     })
     .await;
-    // It comes back at another address, which it tells the others.
+    // The first machine restarts at another address, which it advertises.
     let (_first, told) = start(&folder(0), &["--at", "127.0.0.2"]);
     assert_eq!(told["url"], format!("http://127.0.0.2:{}", port(0)));
     until("the others know where it is", async || match get(format!("{}/cluster", at(2))).await {
@@ -165,7 +165,7 @@ async fn a_drive_grows_without_moving_a_file() {
     .await;
 }
 
-/// As docs/use/getting-started.md says it, on a network of its own: users get TLS, and nobody has made a certificate.
+/// Follows docs/use/getting-started.md on a private network: users get TLS without anyone creating a certificate.
 #[tokio::test(flavor = "multi_thread")]
 async fn three_machines_speak_tls_with_nothing_to_issue() {
     let Some(islands) = Islands::rise(3) else { return };
@@ -219,7 +219,7 @@ async fn three_machines_speak_tls_with_nothing_to_issue() {
     drop(first);
     let (code, said) = run(&["cat", "/note"], false).await;
     assert_eq!((code, said), (Some(0), fs::read_to_string(secret).expect("text")));
-    // It is there again as it was, with another certificate of the same authority.
+    // The machine restarts with its settings and a new certificate from the same CA.
     let (_first, _) = machine(0, &[]);
     until("all three serve", async || {
         let cluster = json(&["cluster", "status"]).await;

@@ -1,4 +1,4 @@
-//! Stock clients, as they are, at a node that does not lead.
+//! Unmodified HTTP clients against a follower.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use ringmaster_harness::{Cluster, noise};
 
-/// Sizes on both sides of what curl sends `Expect` for (1 MiB).
+/// Sizes below and above 1 MiB, where curl starts to send `Expect`.
 const SIZES: [usize; 5] = [0, 1, 60_000, 300_000, 5_000_000];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,7 +103,7 @@ async fn a_refused_upload_is_told_why() {
     let (file, _) = file_of(&cluster, 5_000_000);
     let url = format!("{}/write?path=/here", cluster.url(follower));
     assert!(run("curl", &["-sS", "-fL", "-H", &bearer(&cluster), "-T", &file, &url]).status.success());
-    // The second time it exists: the client has sent all or nothing, and gets to read the reason either way.
+    // The file now exists. The client must receive the reason, whether or not it has sent the body.
     for expect in ["Expect: 100-continue", "Expect:"] {
         let output = run("curl", &["-sS", "-L", "-H", &bearer(&cluster), "-H", expect, "-T", &file, &url]);
         let text = String::from_utf8_lossy(&output.stdout).into_owned();

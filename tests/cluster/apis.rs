@@ -1,5 +1,5 @@
-//! One file, all doors: what comes by one of them is read, replaced, locked, renamed, shared and deleted by each other. Each door
-//! is used at another node.
+//! A file written through one API is read, replaced, locked, renamed, shared and deleted through every other. The APIs
+//! are spread over the nodes.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ enum Door {
 
 const DOORS: [Door; 4] = [Door::Rest, Door::Shell, Door::S3, Door::Dav];
 
-/// All that is tried is in one directory, which S3 has as a bucket.
+/// The directory of all test files, which is a bucket in S3.
 const BUCKET: &str = "pairs";
 
 struct House {
@@ -49,7 +49,7 @@ impl House {
         (bucket, Credentials::new(&self.key.0, &self.key.1))
     }
 
-    /// Whether it was done.
+    /// Sends the request and returns whether it succeeded.
     async fn sent(request: RequestBuilder) -> bool {
         request.send().await.expect("an answer").status().is_success()
     }
@@ -59,7 +59,7 @@ impl House {
         output.status.success().then(|| String::from_utf8(output.stdout).expect("text"))
     }
 
-    /// Puts it in the place of whatever is there.
+    /// Creates or replaces a file.
     async fn store(&self, door: Door, name: &str, text: &str) -> bool {
         let path = format!("/{BUCKET}/{name}");
         match door {
@@ -130,7 +130,7 @@ impl House {
         }
     }
 
-    /// The token, as the door has it. S3 has no locks, and heeds them.
+    /// Locks a file and returns the token in the API's format. S3 respects locks but cannot take them.
     async fn lock(&self, door: Door, name: &str) -> Option<String> {
         let path = format!("/{BUCKET}/{name}");
         match door {
@@ -201,7 +201,7 @@ async fn whatever_one_door_has_done_each_other_goes_on_with() {
         assert!(house.rename(one, &name, &renamed).await, "{pair}");
         assert_eq!(house.read(other, &name).await, None, "{pair}");
         assert_eq!(house.read(other, &renamed).await.as_deref(), Some("second"), "{pair}");
-        // Whom it is shared with sees it by whatever shows what is shared.
+        // The recipient sees the file in every API that exposes shares.
         let path = format!("{BUCKET}/{renamed}");
         let read = house.cluster.get_as(&friend, 1, &format!("/stat?owner=admin&path=/{path}")).await;
         assert_eq!((read.0, &read.1["permission"]), (200, &json!("read")), "{pair}");

@@ -1,4 +1,4 @@
-//! Backups of running clusters, and clusters made from them: by the command line, as an operator would.
+//! Backup and restore of running clusters with the CLI.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use ringmaster::trust::Identity;
 
 use ringmaster_harness::{Cluster, PASSWORD, Setup, User, files_below, noise, sha256, until};
 
-/// What a run of the command line came to.
+/// The exit code, JSON output and standard error of a command.
 pub(crate) struct Run {
     pub(crate) code: Option<i32>,
     pub(crate) out: Value,
@@ -62,7 +62,7 @@ pub(crate) fn quick(nodes: usize, servers: usize) -> Setup {
     Setup::new(nodes, servers).with("RINGMASTER__REPLICATION__INTERVAL", "1s").with("RINGMASTER__GARBAGE__LINGER", "1s")
 }
 
-/// A cluster that nobody has signed up to.
+/// Starts a cluster without accounts.
 pub(crate) async fn unused(nodes: usize, servers: usize) -> Cluster {
     let mut cluster = Cluster::prepare(&quick(nodes, servers));
     cluster.start_all();
@@ -79,7 +79,7 @@ pub(crate) async fn login(cluster: &Cluster, name: &str) -> User {
     cluster.log_in(name).await
 }
 
-/// Everything that a user can reach, page by page.
+/// Lists all files that a user can access, following the pagination.
 async fn all(cluster: &Cluster, user: &User) -> Vec<Value> {
     let (mut found, mut call) = (Vec::new(), "/all?limit=100".to_owned());
     loop {
@@ -93,7 +93,7 @@ async fn all(cluster: &Cluster, user: &User) -> Vec<Value> {
     }
 }
 
-/// Reads every file of a user and compares it with what its record says. How many there are.
+/// Reads every file of a user and checks its SHA-256. Returns the number of files.
 pub(crate) async fn read_all(cluster: &Cluster, user: &User) -> usize {
     let mut files = 0;
     for stat in all(cluster, user).await.iter().filter(|stat| stat["kind"] == "file") {
@@ -122,16 +122,15 @@ fn size_of(at: u64) -> usize {
     }
 }
 
-/// A change that was acknowledged.
 struct Change {
     path: String,
-    /// Of the file's bytes since then, nothing where it is gone.
+    /// The SHA-256 of the new content, or `None` for a deletion.
     digest: Option<String>,
     asked: Instant,
     acknowledged: Instant,
 }
 
-/// Writes, updates and deletes files of its own until it is told to stop. What was acknowledged, in that order.
+/// Writes, updates and deletes this writer's files until `stop`. Returns the acknowledged changes in order.
 async fn load(cluster: Arc<Cluster>, writer: u64, stop: Arc<AtomicBool>) -> Vec<Change> {
     let mut changes = Vec::new();
     for number in 0.. {
@@ -150,15 +149,15 @@ async fn load(cluster: Arc<Cluster>, writer: u64, stop: Arc<AtomicBool>) -> Vec<
             let digest = (number % 3 < 2).then(|| sha256(&bytes));
             changes.push(Change { path, digest, asked, acknowledged: Instant::now() });
         } else {
-            // There was no such file, or there was one.
+            // The file was missing, or already existed.
             assert!(matches!(status, 404 | 409), "{status} {answer}");
         }
     }
     changes
 }
 
-/// What is in a backup that was made between two moments: of each file the last change that was acknowledged before, or a
-/// later one that was asked for in time.
+/// Asserts that each restored file reflects either the last change acknowledged before the backup began, or a later
+/// change sent before it ended.
 fn expect_one_moment(changes: &[Change], restored: &[Value], (began, ended): (Instant, Instant)) {
     let mut possible: BTreeMap<&str, Vec<Option<&str>>> = BTreeMap::new();
     for change in changes.iter().filter(|change| change.asked < ended) {
@@ -179,7 +178,7 @@ fn expect_one_moment(changes: &[Change], restored: &[Value], (began, ended): (In
     assert_eq!(restored.iter().find(unknown), None);
 }
 
-/// Every file is there with what was written and what was answered then.
+/// Asserts that every file has its original content and metadata.
 async fn expect_stable(cluster: &Cluster, admin: &User, written: &[(Value, u64)]) {
     for (stat, at) in written {
         let path = stat["path"].as_str().expect("a path");
@@ -214,7 +213,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     let stop = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = (1..=4).map(|writer| tokio::spawn(load(old.clone(), writer, stop.clone()))).collect();
     until("the load is under way", async || all(&old, &old.admin).await.len() > 45).await;
-    // However far the load has come, there is an old version, and something in the trash.
+    // Guarantees an old version and a trashed file, regardless of the load's progress.
     write(&old, "/gone", b"first".to_vec()).await;
     assert_eq!(old.insist_put(&old.admin, 0, "/update?path=/gone", b"second").await.0, 200);
     assert_eq!(old.insist(&old.admin, 0, "/delete", &json!({"path": "/gone"})).await.0, 204);
@@ -231,7 +230,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     println!("{during} of {} changes were made during the backup: {first}", changes.len());
     assert!(during >= 4, "{during} changes were made during the backup: it stands in the way of the service");
 
-    // What was there already is not fetched again.
+    // Blobs already in the backup are not fetched again.
     back_up(&old, &dir).await;
     for at in 100..103 {
         written.push((write(&old, &format!("/stable/{at}"), noise(at, 5_000)).await, at));
@@ -242,7 +241,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     assert_eq!(verified.code, Some(0), "{}", verified.err);
     assert_eq!(verified.out["backups"].as_array().map(Vec::len), Some(3), "{}", verified.out);
 
-    // The first one, which was taken under load, into one cluster; the last one into another.
+    // The first backup, taken under load, is restored into one cluster, and the last into another.
     let mut under_load = unused(1, 2).await;
     let entry = first["applied_index"].to_string();
     let config = under_load.nodes[0].config.clone();
@@ -259,7 +258,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     let sound = verify(&under_load.nodes[0].data).await;
     assert_eq!(sound.code, Some(0), "{} {}", sound.out, sound.err);
 
-    // A restore that is killed on its way goes on when it is repeated.
+    // A killed restore resumes when it is run again.
     let new = unused(3, 3).await;
     let mut child = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(["restore", text(&dir), "--parallel", "1", "--config", text(&new.nodes[0].config)])
@@ -285,7 +284,7 @@ async fn a_backup_under_load_is_restored_byte_for_byte() {
     assert!(read_all(&new, &admin).await >= 43);
     expect_stable(&new, &admin, &written).await;
 
-    // Grants hold, locks do not, fences and ids go on.
+    // Grants survive and locks do not. Fences and ids keep increasing.
     let bob_now = login(&new, "bob").await;
     assert_eq!(bob_now.id, bob.id);
     let shared = all(&new, &bob_now).await;
@@ -314,7 +313,7 @@ async fn until_a_restore_has_ended_everybody_else_is_told_so() {
     let mine = restore(&dir, &old).await;
     assert!(mine.code == Some(1) && mine.err.contains("this same cluster"), "{}", mine.err);
 
-    // As after the first rows of another backup.
+    // Simulates an unfinished restore of another backup.
     let begin = |client: reqwest::Client| {
         let rows = json!({"backup": "ab".repeat(32), "rows": [], "taken_at": 0});
         client.post(format!("{}/restore/rows", new.member_url(0))).json(&rows).send()
@@ -335,7 +334,7 @@ async fn until_a_restore_has_ended_everybody_else_is_told_so() {
     let other = restore(&dir, &new).await;
     assert!(other.code == Some(1) && other.err.contains("another backup"), "{}", other.err);
 
-    // And one that is in use is never restored into.
+    // A cluster in use refuses a restore.
     let used = Cluster::set_up(quick(1, 1)).await;
     let refused = restore(&dir, &used).await;
     assert!(refused.code == Some(1) && refused.err.contains("in use"), "{}", refused.err);
@@ -373,7 +372,7 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
     for refused in [verify(&dir).await, restore(&dir, &new).await] {
         assert!(refused.code == Some(1) && refused.err.contains("is missing"), "{}", refused.err);
     }
-    // Whoever has nothing better gets the rest, and is told what is left out.
+    // A partial restore recovers the rest and reports the omitted files.
     let poorer = unused(1, 2).await;
     let config = poorer.nodes[0].config.clone();
     let args = ["restore", text(&dir), "--config", text(&config), "--without-damaged"];
@@ -383,7 +382,7 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
     let admin = login(&poorer, "admin").await;
     assert_eq!(read_all(&poorer, &admin).await, 2);
     fs::rename(&moved, &files[1]).expect("it is moved");
-    // An older backup is not given up for a newer one's damage.
+    // Damage to a newer backup does not cost an older one.
     write(&cluster, "/4", noise(4, 50_000)).await;
     back_up(&cluster, &dir).await;
     let newest = files_below(&dir.join("indexes")).into_iter().max().expect("an index");
@@ -396,12 +395,12 @@ async fn a_damaged_backup_is_refused_with_the_name_of_the_file() {
     assert!(refused.code == Some(1) && refused.err.contains("--index"), "{}", refused.err);
     assert_eq!(cluster.post(&cluster.admin, 0, "/delete", &json!({"path": "/4", "permanently": true})).await.0, 204);
 
-    // A damaged blob is mended by a backup that looks, while the cluster lives.
+    // A verifying backup repairs a damaged blob from the live cluster.
     flip(&files[1], 7);
     let mended = cli(&cluster, &["backup", text(&dir), "--check"]).await;
     assert_eq!((mended.code, mended.out["fetched"].as_u64()), (Some(0), Some(1)), "{}", mended.err);
     assert_eq!(verify(&dir).await.code, Some(0));
-    // Nothing of all that has reached the new cluster.
+    // The failed attempts have not changed the new cluster.
     let restored = restore(&dir, &new).await;
     assert_eq!(restored.code, Some(0), "{}", restored.err);
     let admin = login(&new, "admin").await;
@@ -419,13 +418,13 @@ async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
     for at in 2..12 {
         write(&cluster, &format!("/{at}"), noise(at, 1 << 20)).await;
     }
-    // No byte can be had: the index came, and nothing else.
+    // Without file servers, only the index can be fetched.
     cluster.servers.iter_mut().for_each(ringmaster_harness::Process::kill);
     let broken = cli(&cluster, &["--timeout", "2s", "backup", text(&dir)]).await;
     assert_eq!(broken.code, Some(3), "{}", broken.err);
     assert_eq!(latest(), before);
     assert_eq!(verify(&dir).await.code, Some(0));
-    // Who wants what there is takes it, and hears what is not there.
+    // A partial backup saves the available data and reports the rest.
     let partial = cluster.dir.path().join("partial");
     let partly = cli(&cluster, &["--timeout", "10s", "backup", text(&partial), "--allow-missing"]).await;
     assert_eq!(partly.code, Some(0), "{}", partly.err);
@@ -434,7 +433,7 @@ async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
     cluster.servers.iter_mut().for_each(ringmaster_harness::Process::start);
     cluster.wait_for_servers(2).await;
 
-    // Killed once some blobs have come.
+    // Kill the backup after it has fetched some blobs.
     let blobs = || files_below(&dir.join("blobs")).len();
     let mut child = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(["backup", text(&dir), "--parallel", "1"])
@@ -452,7 +451,7 @@ async fn a_backup_that_breaks_off_leaves_the_last_one_and_goes_on() {
     assert_eq!(done["fetched"].as_u64(), Some(11 - had), "{done}");
     assert_eq!(verify(&dir).await.code, Some(0));
 
-    // A sweep takes what no kept backup needs, and only when it is asked for.
+    // Blobs that no retained backup needs are removed only on request.
     for at in 2..7 {
         assert_eq!(
             cluster.post(&cluster.admin, 0, "/delete", &json!({"path": format!("/{at}"), "permanently": true})).await.0,

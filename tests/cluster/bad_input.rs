@@ -1,4 +1,4 @@
-//! What is wrong is said in words, with a stable code, and loses nothing.
+//! Bad input yields a clear message and a stable error code, and loses no data.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -82,7 +82,7 @@ async fn requests() {
         let (status, answer) =
             cluster.post(admin, node, "/login", &json!({"username": "admin", "password": "wrong password"})).await;
         assert_eq!((status, answer["code"].as_str()), (401, Some("unauthenticated")), "{answer}");
-        // Bodies that break off, with a length and in chunks.
+        // Truncated bodies, with `Content-Length` and chunked.
         for head in [
             "Content-Length: 5000\r\n\r\n12345",
             "Transfer-Encoding: chunked\r\n\r\n5\r\n12345\r\n",
@@ -136,7 +136,7 @@ async fn operators() {
     let mut cluster = Cluster::start(1, 1).await;
     let config = fs::read_to_string(&cluster.nodes[0].config).expect("the configuration");
 
-    // A key that nobody knows.
+    // An unknown configuration key.
     let (code, said) = run_directory(&cluster, &config.replace("peer_listen", "peer_lisen"), "misspelt");
     assert_ne!(code, 0);
     assert!(said.contains("peer_lisen"), "{said}");
@@ -150,7 +150,7 @@ async fn operators() {
     assert_ne!(code, 0);
     assert!(said.contains(&taken) && said.contains("in use"), "{said}");
 
-    // A data directory that a running process has, of another node, and of another role.
+    // A data directory that is in use, belongs to another node, or belongs to another role.
     let other_ports = [(); 3].map(|()| Port::take());
     let text = moved(&cluster.nodes[0].ports, &config, &other_ports);
     let (code, said) = run_directory(&cluster, &text, "shared");
@@ -165,7 +165,7 @@ async fn operators() {
     assert_ne!(code, 0);
     assert!(said.contains("file server"), "{said}");
 
-    // A corrupt log: the node says so, ends, and deletes nothing.
+    // A corrupt log: the node reports it, exits and deletes nothing.
     let raft = cluster.nodes[0].data.join("raft");
     let tables = ringmaster_harness::files_below(&raft);
     let log = tables
@@ -206,12 +206,12 @@ async fn operators() {
     assert!(stranger.log_tail().contains("cluster"), "{}", stranger.log_tail());
 }
 
-/// The same node on other ports.
+/// Rewrites a configuration to use other ports.
 fn moved(from: &[Port], config: &str, to: &[Port]) -> String {
     from.iter().zip(to).fold(config.to_owned(), |config, (old, new)| config.replace(&old.address(), &new.address()))
 }
 
-/// Runs a directory node that is expected to end by itself; its exit code and what it said.
+/// Runs a directory node that is expected to exit. Returns its exit code and standard error.
 fn run_directory(cluster: &Cluster, config: &str, name: &str) -> (i32, String) {
     let file = cluster.dir.path().join(format!("{name}.toml"));
     fs::write(&file, config).expect("the configuration is written");

@@ -17,7 +17,7 @@ async fn what_is_read_often_needs_no_file_server_and_is_what_it_is_now() {
     for node in 0..3 {
         assert_eq!(cluster.read(&cluster.admin, node, "/read").await.as_ref(), Ok(&first));
     }
-    // What it is now is asked for at each read all the same, and so is who may read it.
+    // Every read still checks the current version and the permissions.
     let (status, said) = cluster.insist_put(&cluster.admin, 0, "/update?path=/read", &second).await;
     assert_eq!(status, 200, "{said}");
     for node in 0..3 {

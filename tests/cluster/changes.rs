@@ -174,7 +174,7 @@ async fn rejects_malformed_forged_and_foreign_cursors() {
         assert_eq!(send(by_key(&cluster, &key, hidden)).await.0, 404, "{hidden}");
     }
 
-    // A cursor does not reach across a time without access.
+    // A cursor is invalid after a period without access.
     let of_bob = cursor_of(ask(&cluster, &bob, "owner=admin&path=/shared").await);
     let of_bob = format!("owner=admin&path=/shared&cursor={of_bob}");
     change(&cluster, "/unshare", json!({"path": "/shared", "username": "bob"})).await;

@@ -1,4 +1,4 @@
-//! Machines whose clocks are wrong: by seconds, minutes, and an hour, either way.
+//! Clock skew of seconds, minutes and an hour, in both directions.
 
 use std::fs;
 use std::path::PathBuf;
@@ -38,8 +38,8 @@ async fn an_hour_behind() {
     off_by(-3600).await;
 }
 
-/// The first directory node's clock is off by so many seconds, and a file server's by as many the other way. Every node in
-/// turn leads; through every node everything works, redirects as well.
+/// Skews the first node's clock by `seconds`, and a file server's in the opposite direction. Under each leader in turn,
+/// requests and redirects must work through every node.
 async fn off_by(seconds: i64) {
     let mut cluster = Cluster::prepare(&Setup::new(3, 2));
     let library = faketime().display().to_string();
@@ -53,7 +53,7 @@ async fn off_by(seconds: i64) {
     cluster.admin = cluster.user("admin").await;
     cluster.wait_for_servers(2).await;
 
-    // Soon everybody says whose clock is wrong, and by how much.
+    // Every node soon reports which clock is wrong, and by how much.
     for at in 0..3 {
         until("the status has the clocks", async || {
             let (_, status) = cluster.get(at, "/cluster").await;
@@ -82,7 +82,7 @@ async fn off_by(seconds: i64) {
             cluster.leader().await == leader
         })
         .await;
-        // A session from this leader holds everywhere, and so does one from before.
+        // Sessions from this leader and from earlier ones are valid at every node.
         let user = cluster.log_in("admin").await;
         for at in 0..3 {
             for (name, headers) in [("redirected", vec!["Expect: 100-continue"]), ("taken", vec!["Expect:"])] {
@@ -111,7 +111,7 @@ async fn off_by(seconds: i64) {
     assert!(!cluster.nodes[1].log_text().contains("this machine's clock is"), "it is right");
 }
 
-/// What was answered, and at the end the status.
+/// Uploads a file. Returns the response body followed by the status.
 fn curl(url: &str, token: &str, file: &std::path::Path, headers: &[&str]) -> String {
     let mut curl = Command::new("curl");
     curl.args(["-sSL", "--noproxy", "*", "--max-time", "60", "-w", " %{http_code}", "-T"]).arg(file);

@@ -1,5 +1,5 @@
-//! The image, and what `cluster/compose` and `cluster/kubernetes` start with it. No container is made here: what is described
-//! runs as processes of this machine, with the very commands, files and variables, and other ports and folders.
+//! Tests the image, `cluster/compose` and `cluster/kubernetes` without containers. Their commands, files and variables
+//! are used for local processes, with remapped ports and folders.
 
 mod compose;
 mod image;
@@ -14,22 +14,22 @@ use serde_json::Value;
 use ringmaster_harness::{Cluster, Port, Process, Setup};
 use ringmaster_testkit::skip::skip;
 
-/// The ports of a container, those that `support` expects first in its order.
+/// A container's ports, in the order that the harness expects.
 const DIRECTORY: [u16; 4] = [7400, 7402, 7401, 7500];
 const FILE_SERVER: [u16; 2] = [7403, 7500];
 
-/// A container as it is described.
+/// A container as its manifest describes it.
 struct Container {
     name: String,
     verb: &'static str,
     configuration: String,
     environment: Vec<(String, String)>,
-    /// How it is called, and the port of it that is meant.
+    /// The addresses by which others reach the container, each with its container port.
     called: Vec<(String, u16)>,
     folders: Folders,
 }
 
-/// Folders of a container, and where they are here.
+/// Maps a container's folders to local folders.
 #[derive(Clone, Default)]
 struct Folders(Vec<(String, PathBuf)>);
 
@@ -43,7 +43,7 @@ impl Folders {
         self.0.iter().fold(text.to_owned(), |text, (there, here)| text.replace(there, &here.display().to_string()))
     }
 
-    /// Runs what is done before the program is started.
+    /// Runs an init command with its paths translated.
     #[track_caller]
     fn run(&self, command: &Value) {
         let words: Vec<String> = strings(command).iter().map(|word| self.translate(word)).collect();
@@ -51,7 +51,7 @@ impl Folders {
     }
 }
 
-/// With the program of this build first.
+/// `PATH`, with this build's binary first.
 fn path() -> String {
     let own = Path::new(env!("CARGO_BIN_EXE_ringmaster")).parent().expect("a folder").display();
     format!("{own}:{}", std::env::var("PATH").unwrap_or_default())
@@ -67,7 +67,7 @@ fn committed(name: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-/// The documents of a file. Nothing, and a word of it, where they cannot be read here.
+/// Parses the documents of a YAML file. Skips the test and returns `None` if no parser is installed.
 fn yaml(name: &str) -> Option<Vec<Value>> {
     let read =
         "import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1], encoding='utf-8')))))";
@@ -91,7 +91,7 @@ fn strings(list: &Value) -> Vec<&str> {
     list.iter().map(|word| word.as_str().expect("text")).collect()
 }
 
-/// A cluster that comes up, takes a file with both copies and gives it back, is described well.
+/// Asserts that the described cluster starts, stores a file and returns it.
 async fn works(mut cluster: Cluster, secret: &Path, containers: Vec<Container>) {
     cluster.secret = fs::read_to_string(secret).expect("the cluster secret was made").trim().to_owned();
     let servers = containers.iter().filter(|container| container.verb == "fileserver").count();
@@ -137,7 +137,7 @@ fn processes(dir: &Path, containers: Vec<Container>) -> Vec<Process> {
         };
         let mut environment: Vec<(&'static str, String)> =
             container.environment.iter().map(|(key, value)| (&*key.clone().leak(), translate(value))).collect();
-        // Its default is a hundred ports above another one, where this machine may have something else.
+        // The default, 100 above the main port, may be in use on this machine.
         environment.push(("RINGMASTER__METRICS__LISTEN", here(&ports, 7500)));
         let mut scheme = "https";
         if container.verb == "directory" {
@@ -152,7 +152,7 @@ fn processes(dir: &Path, containers: Vec<Container>) -> Vec<Process> {
     made
 }
 
-/// Nothing is in it yet but a folder.
+/// A cluster with a temporary folder and no processes.
 fn empty_cluster() -> Cluster {
     Cluster::prepare(&Setup::new(0, 0))
 }

@@ -1,4 +1,4 @@
-//! `kill -9` of everything: what was acknowledged is there.
+//! Acknowledged writes survive `kill -9` of all processes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use ringmaster_harness::{Cluster, noise, sha256, until};
 
-/// What a client knows of its writes.
+/// The clients' record of their writes.
 #[derive(Default)]
 struct Journal {
-    /// Path → digest of each write that was answered with success.
+    /// Path → digest of each successful write.
     acknowledged: BTreeMap<String, String>,
     /// Path → digest of each write that was sent.
     sent: BTreeMap<String, String>,
@@ -65,7 +65,7 @@ fn write_until(
     }
 }
 
-/// Every acknowledged file is there with its bytes and both copies; what is visible beyond these is whole as well.
+/// Asserts that every acknowledged file has its content and both copies, and that any other visible file is complete.
 async fn check(cluster: &Cluster, journal: &Arc<Mutex<Journal>>) {
     let (acknowledged, sent) = {
         let journal = journal.lock().expect("no panic");

@@ -1,4 +1,4 @@
-//! WebDAV: litmus, the clients that people have, and what neither of them tries.
+//! WebDAV: the litmus suite, common clients, and cases that neither covers.
 
 use std::process::Command;
 
@@ -9,7 +9,7 @@ use crate::s3::{Key, finish_among_kills, run};
 use ringmaster_harness::{Cluster, noise};
 use ringmaster_testkit::skip::skip;
 
-/// Somebody who has mounted a tree at one node.
+/// A WebDAV client of one node.
 pub(crate) struct Mount<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) node: usize,
@@ -65,7 +65,7 @@ async fn litmus_at_the_leader_and_at_a_follower() {
     }
 }
 
-/// rclone and cadaver know one address. The nodes that they do not name are killed in turn, the leader among them.
+/// rclone and cadaver use one node. The other nodes, including the leader, are killed in turn.
 #[tokio::test(flavor = "multi_thread")]
 async fn rclone_and_cadaver_carry_on_while_leaders_are_killed() {
     let mut cluster = Cluster::start(3, 3).await;
@@ -100,7 +100,7 @@ async fn a_repository_is_cloned_and_built_in_a_mounted_tree_while_leaders_are_ki
     finish_among_kills(&mut cluster, 1, client).await;
 }
 
-/// A file of several extents is begun and named by commits of their own; both come past the lock.
+/// A file of several extents is started and completed by separate commits. Both must pass the lock check.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_file_comes_into_a_directory_that_its_client_has_locked() {
     let cluster = Cluster::start(3, 2).await;
@@ -124,7 +124,7 @@ async fn a_large_file_comes_into_a_directory_that_its_client_has_locked() {
     assert_eq!(mount.status(put(format!("({token}) (Not <DAV:no-lock>)"))).await, 201, "the token is no condition");
 }
 
-/// It walks down from the root, and finds the way to its directory.
+/// The client must be able to browse from the root down to the key's directory.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_for_one_directory_mounts_the_root() {
     let cluster = Cluster::start(1, 2).await;
@@ -148,7 +148,7 @@ async fn what_cannot_be_is_refused_and_loses_nothing() {
     let key = Key::make(&cluster, &user).await;
     let mount = Mount { cluster: &cluster, node: cluster.follower().await, key: &key };
 
-    // Who mounts is asked for a name and a password.
+    // An unauthenticated client is challenged for a name and password.
     let stranger =
         cluster.http.request(Method::from_bytes(b"PROPFIND").expect("a method"), format!("{}/dav/", cluster.url(0)));
     let refused: Response = stranger.header("Depth", "0").send().await.expect("an answer");
@@ -184,7 +184,7 @@ async fn what_cannot_be_is_refused_and_loses_nothing() {
     assert_eq!(mount.listed("/dav/", "1", "<propfind").await.0, 400);
     assert_eq!(mount.status(mount.ask("PATCH", "/dav/there/a").body("3")).await, 405);
 
-    // Copies and moves: elsewhere, into itself, over something, onto itself.
+    // Copy and move destinations: another host, inside the source, an existing item, and the source itself.
     let elsewhere = mount.ask("MOVE", "/dav/there/a").header("Destination", "http://elsewhere.example/dav/b");
     assert_eq!(mount.status(elsewhere).await, 502);
     assert_eq!(mount.status(mount.transfer("COPY", "/dav/there/", "/dav/there/in/")).await, 403);
@@ -195,7 +195,7 @@ async fn what_cannot_be_is_refused_and_loses_nothing() {
     assert_eq!(cluster.read(&user, 0, "/there/a").await, Ok(b"2".to_vec()));
     assert_eq!(cluster.read(&user, 0, "/other").await, Ok(b"other".to_vec()));
 
-    // What another door has locked is locked here.
+    // Locks taken through another API apply.
     let (status, lock) = cluster.post(&user, 0, "/lock", &json!({"path": "/other"})).await;
     assert_eq!(status, 200, "{lock}");
     assert_eq!(mount.put("/dav/other", "3").await, 423);
@@ -234,7 +234,7 @@ async fn directories_are_listed_and_copied_whole_whatever_their_size() {
     let root = mount.listed("/dav/", "1", "<propfind xmlns='DAV:'><prop><resourcetype/></prop></propfind>").await.1;
     assert_eq!(root.matches("<D:response>").count(), 3, "nothing else is left: {root}");
 
-    // A friend mounts what is shared, and nothing above it.
+    // The recipient of a share can mount the shared folder, but not its parents.
     let share = json!({"path": "/again/in", "username": "ben", "permission": "read"});
     let (status, shared) = cluster.post(&user, 0, "/share", &share).await;
     assert_eq!(status, 200, "{shared}");

@@ -1,4 +1,4 @@
-//! File servers that die, hang, come back, or are somebody else.
+//! Detection of file servers that crash, hang, return or change identity.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -19,17 +19,16 @@ pub(crate) fn quick(nodes: usize, servers: usize) -> Setup {
         .with("RINGMASTER__DETECTION__DEAD_AFTER", "1s")
 }
 
-/// How long a server hangs. Long enough for heartbeats and probes to meet it a hundred times; `RINGMASTER_TEST_FROZEN_SECS=60`
-/// for a minute.
+/// How long a server is frozen: by default, 100 heartbeats. Set `RINGMASTER_TEST_FROZEN_SECS=60` for a minute.
 fn frozen() -> Duration {
     Duration::from_secs(from_environment("RINGMASTER_TEST_FROZEN_SECS", 20))
 }
 
-/// What a node's `/ring` says of the server at a position.
+/// The entry of file server number `server` in a node's `/ring`.
 async fn row(cluster: &Cluster, node: usize, server: usize) -> Value {
     let ring = cluster.get(node, "/ring").await.1;
     let url = cluster.servers[server].url.as_str();
-    // A stranger may have registered at the same address later.
+    // Takes the first match: another server may have registered at the same address later.
     ring["servers"].as_array().and_then(|rows| rows.iter().find(|row| row["url"] == url).cloned()).unwrap_or_default()
 }
 
@@ -58,7 +57,7 @@ pub(crate) fn signal(process: &Process, signal: &str) {
     assert!(done.success());
 }
 
-/// Writes and reads through all nodes until it is told to stop; nothing may fail.
+/// Background writes and reads through all nodes. No request may fail.
 pub(crate) struct Traffic {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicU64>,
@@ -66,7 +65,7 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// Each of four clients waits so long between a file and the next.
+    /// Starts four clients, each of which waits for `pause` between files.
     pub(crate) fn start(cluster: &Cluster, name: &'static str, pause: Duration) -> Self {
         let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let tasks = (0..4_usize)
@@ -89,7 +88,7 @@ impl Traffic {
         Self { stop, done, tasks }
     }
 
-    /// Waits until so many more files were written and read.
+    /// Waits until `count` more files have been written and read.
     pub(crate) async fn goes_on(&self, count: u64) {
         let wanted = self.done.load(Ordering::Relaxed) + count;
         until("reads and writes go on", async || self.done.load(Ordering::Relaxed) >= wanted || self.has_failed())
@@ -158,7 +157,7 @@ async fn a_dead_server_costs_one_entry_and_no_request() {
     let back = wait_state(&cluster, 1, "up").await;
     assert_eq!(back["epoch"], dead["epoch"], "it returns as what it was: {back}, {dead}");
 
-    // The same while there is traffic.
+    // Repeat under traffic.
     let traffic = Traffic::start(&cluster, "traffic", Duration::ZERO);
     traffic.goes_on(20).await;
     cluster.servers[2].kill();
@@ -180,7 +179,7 @@ async fn a_server_that_hangs_is_declared_down_and_comes_back_without_a_storm() {
     signal(&cluster.servers[0], "-STOP");
     wait_state(&cluster, 0, "down").await;
     traffic.goes_on(20).await;
-    // What is written while it hangs never names it, so all that it is owed is what it held before.
+    // New files avoid the hung server, so only its earlier copies need repair.
     let held = cluster.total_bytes(&cluster.admin).await;
     while stopped.elapsed() < frozen() {
         traffic.goes_on(1).await;
@@ -201,7 +200,7 @@ async fn a_server_that_hangs_is_declared_down_and_comes_back_without_a_storm() {
         frozen()
     );
     assert!(replaced <= held, "{replaced} bytes copied where one copy of everything has {held}");
-    // Levelling the counts after its return may move each copy once.
+    // Rebalancing after its return may move each copy once.
     assert!(copied <= held + 2 * total, "{copied} bytes copied among files of {total}");
 }
 
@@ -268,7 +267,7 @@ async fn of_two_servers_one_is_dead_and_a_write_is_accepted_with_one_copy() {
     wait_state(&cluster, 1, "down").await;
 }
 
-/// With the default of 5 s there is time to come back before the verdict.
+/// The default of 5 s lets the server restart before it is declared down.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_waits_for_a_server_that_is_only_restarted() {
     let mut cluster = Cluster::start(1, 2).await;
@@ -283,7 +282,8 @@ async fn a_write_waits_for_a_server_that_is_only_restarted() {
     assert_eq!(stat["replicas"].as_array().map(Vec::len), Some(2), "{stat}");
 }
 
-/// With one copy a file, one death takes every target of an upload at once: what is small enough begins again elsewhere.
+/// With one copy per file, one failure removes all targets of an upload. A small enough upload restarts on another
+/// server.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upload_whose_only_server_is_dead_begins_again_on_another() {
     let mut cluster = Cluster::set_up(Setup::new(1, 3).with("RINGMASTER__REPLICATION__COPIES", "1")).await;
@@ -295,8 +295,8 @@ async fn an_upload_whose_only_server_is_dead_begins_again_on_another() {
     }
 }
 
-/// Reads of a file whose servers are all known to be down are answered at once, also where a server is not gone but silent;
-/// and one that is only cut off from the directory's heartbeats gives its bytes as the last resort.
+/// A read fails at once if all servers of the file are known to be down, even if one merely hangs. A server that has
+/// only lost its heartbeats still serves as a last resort.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_known_to_be_gone_is_told_at_once() {
     let mut cluster = Cluster::set_up(quick(3, 2)).await;
@@ -308,7 +308,7 @@ async fn what_is_known_to_be_gone_is_told_at_once() {
         wait_state(&cluster, server, "down").await;
     }
     for node in 0..3 {
-        // The quickest of some: a pause of the machine is not what this is about.
+        // Takes the fastest of several attempts, to ignore stalls of the machine.
         let mut quickest = Duration::MAX;
         for _ in 0..5 {
             let start = Instant::now();

@@ -1,4 +1,4 @@
-//! Files of several extents: whole and in ranges, sent in one request or in many, while servers die.
+//! Files of several extents: full and ranged reads, single and resumable uploads, and server failures.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use ringmaster_harness::{Cluster, noise, sha256, until, within};
 
 pub(crate) const EXTENT: usize = 4 << 20;
 
-/// Small extents, so that a few megabytes are several.
+/// Sets a small extent size, so that a few megabytes span several extents.
 pub(crate) async fn small_extents(cluster: &Cluster) {
     let policy = json!({"extent_bytes": EXTENT});
     assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
@@ -32,11 +32,11 @@ fn streamed(bytes: &[u8]) -> reqwest::Body {
     reqwest::Body::wrap_stream(futures_util::stream::iter(frames(bytes, 100_000)))
 }
 
-/// A body that breaks off behind `bytes`.
+/// A body that fails after sending `bytes`.
 fn broken(bytes: &[u8]) -> reqwest::Body {
     let mut frames = frames(bytes, 100_000);
     frames.push(Err(std::io::Error::other("the client goes away")));
-    // What was sent before gets through.
+    // Delays the error so that the earlier frames arrive.
     let slow = futures_util::stream::iter(frames).then(|frame| async {
         if frame.is_err() {
             tokio::time::sleep(Duration::from_millis(300)).await;
@@ -71,7 +71,7 @@ async fn extents(cluster: &Cluster, node: usize, path: &str) -> Vec<(u64, u64)> 
     }
 }
 
-/// What is left when all is deleted: nothing.
+/// Waits until the disks hold no blobs, and asserts that the usage is zero.
 async fn nothing_is_left(cluster: &Cluster) {
     until("no byte is left on any disk", async || cluster.blobs_on_disks().is_empty()).await;
     let usage = cluster.get(0, "/usage").await.1;
@@ -110,7 +110,7 @@ async fn a_large_file_goes_and_comes_in_extents() {
             }
         }
     }
-    // A copy, an older version and the trash name the same extents.
+    // A copy, an older version and the trash share the same extents.
     let large = format!("/whole-{}", 5 * EXTENT + 13);
     let stored = cluster.blobs_on_disks().len();
     let copied = cluster.post(admin, 1, "/copy", &json!({"path": large, "to": "/copy"})).await;
@@ -146,7 +146,7 @@ async fn a_large_change_takes_effect_once() {
         assert_eq!((other.0, &other.1["code"]), (422, &json!("idempotency_key_reused")), "{}", other.1);
     }
     assert_eq!(cluster.get(0, "/stat?path=/once").await.0, 404, "it was done once, and undone since");
-    // A refusal is for good, too.
+    // A rejection is also final for its idempotency key.
     let key = [("Idempotency-Key", "refused")];
     assert_eq!(cluster.put(admin, 0, "/write?path=/taken", "small", &[]).await.0, 201);
     assert_eq!(cluster.put(admin, 1, "/write?path=/taken", bytes.clone(), &key).await.0, 409);
@@ -164,7 +164,7 @@ async fn an_upload_that_breaks_off_leaves_nothing() {
     assert!(sent.is_err() || sent.is_ok_and(|answer| !answer.status().is_success()));
     nothing_is_left(&cluster).await;
     assert_eq!(cluster.get(0, "/uploads").await.1["uploads"], json!([]));
-    // Nor does what is not what was announced.
+    // A body with a wrong digest also leaves nothing.
     let wrong = format!("sha-256=:{}:", "A".repeat(43) + "=");
     let (status, answer) = cluster.put(&cluster.admin, 0, "/write?path=/gone", bytes, &[("Repr-Digest", &wrong)]).await;
     assert_eq!((status, &answer["code"]), (422, &json!("checksum_mismatch")), "{answer}");
@@ -227,7 +227,7 @@ async fn an_upload_goes_on_at_another_node() {
     let length = size.to_string();
     let tus = Tus::create(&cluster, 0, "?path=/a/large", &[("Upload-Length", &length)]).await.expect("it begins");
     let location = tus.location.clone();
-    // It breaks off in the second extent, and what came is kept.
+    // The upload is interrupted in the second extent, and the received bytes are kept.
     let sent = tus.patch(0, 0, broken(&bytes[..EXTENT + EXTENT / 2 + 7])).send().await;
     assert!(sent.is_err() || sent.is_ok_and(|answer| !answer.status().is_success()));
     let mut at = 0;
@@ -243,7 +243,7 @@ async fn an_upload_goes_on_at_another_node() {
     assert_eq!(listed["sha256"], json!(sha256(&bytes[..stored])), "{listed}");
     assert_eq!(cluster.get(0, "/stat?path=/a/large").await.0, 404, "nothing is named yet");
 
-    // From there on in pieces of odd sizes, at one node after the other, over the leader's end.
+    // It resumes in odd-sized pieces at alternating nodes, across a leader failure.
     let mut node = 1;
     let leader = cluster.leader().await;
     for (step, piece) in [1, 62, 70, 3, 1000, EXTENT + 5, 63].into_iter().enumerate() {
@@ -272,7 +272,7 @@ async fn an_upload_goes_on_at_another_node() {
     assert_eq!((last.status().as_u16(), offset(&last)), (204, size));
     let id = header(&last, "ringmaster-file-id").expect("a file");
     assert_eq!(header(&last, "etag"), Some(format!("\"{id}-1\"")));
-    // Whoever lost that answer learns of it.
+    // A client that lost the final response can still query the result.
     for node in 0..3 {
         let again = tus.head(node).await;
         assert_eq!((offset(&again), header(&again, "ringmaster-file-id")), (size, Some(id.clone())));
@@ -307,7 +307,7 @@ async fn uploads_of_all_kinds_begin_and_end() {
         assert_eq!(refused.as_deref(), Some(expected), "{query} {headers:?}");
     }
 
-    // No bytes at all; as other makers' clients say it; with the first bytes at once; with a length that comes late.
+    // Variants: an empty file, third-party client metadata, creation with upload, and a deferred length.
     let empty = create("?path=/empty", &[("Upload-Length", "0")]).await.expect("it begins");
     assert_eq!(offset(&empty.head(2).await), 0);
     assert_eq!(cluster.read(admin, 0, "/empty").await, Ok(Vec::new()));
@@ -324,7 +324,7 @@ async fn uploads_of_all_kinds_begin_and_end() {
     assert_eq!(rest.send().await.expect("an answer").status(), 204);
     assert_eq!(cluster.read(admin, 1, "/late").await, Ok(bytes.clone()));
 
-    // The next version of a file, under a condition.
+    // A conditional update.
     let tag = |stat: &Value| format!("\"{}-{}\"", stat["file_id"], stat["version"]);
     let stat = cluster.get(0, "/stat?path=/late").await.1;
     let wrong = create("?path=/late&update=true", &[("Upload-Length", "3"), ("If-Match", "\"1-77\"")]).await;
@@ -334,7 +334,7 @@ async fn uploads_of_all_kinds_begin_and_end() {
     assert_eq!(update.patch(0, 0, "two").send().await.expect("an answer").status(), 204);
     assert_eq!(cluster.read(admin, 1, "/late").await, Ok(b"two".to_vec()));
 
-    // A name that was taken meanwhile: the upload stays, and becomes another file.
+    // If the name was taken meanwhile, the upload survives and can be finished under another name.
     let taken = create("?path=/taken", &[("Upload-Length", "5")]).await.expect("it begins");
     assert_eq!(cluster.put(admin, 0, "/write?path=/taken", "other", &[]).await.0, 201);
     assert_eq!(taken.patch(0, 0, "large").send().await.expect("an answer").status(), 409);
@@ -346,7 +346,7 @@ async fn uploads_of_all_kinds_begin_and_end() {
     assert_eq!((again.0, &again.1["file_id"]), (200, &stat["file_id"]));
     assert_eq!(cluster.read(admin, 1, "/free").await, Ok(b"large".to_vec()));
 
-    // Under one key it is one upload; others do not see it; it is given up.
+    // One idempotency key creates one upload, which is hidden from other users and can be aborted.
     let keyed = [("Upload-Length", "9"), ("Idempotency-Key", "one")];
     let first = create("?path=/keyed", &keyed).await.expect("it begins");
     let second = create("?path=/keyed", &keyed).await.expect("it begins");
@@ -404,8 +404,8 @@ async fn a_file_server_that_dies_in_the_middle_costs_nothing() {
     .await;
 }
 
-/// Both servers of an early extent end before the last byte has come: what is acknowledged is whole, and what cannot be had is
-/// not acknowledged.
+/// Both servers of an early extent die before the last byte arrives. The upload must not be acknowledged while that
+/// extent is unavailable.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_extent_that_is_lost_is_never_acknowledged() {
     let mut cluster = set_up(3, 2).await;
@@ -422,7 +422,7 @@ async fn an_extent_that_is_lost_is_never_acknowledged() {
         ring["servers"].as_array().expect("servers").iter().all(|server| server["state"] == json!("down"))
     })
     .await;
-    // A third one takes what still comes, and has nothing of what came before.
+    // A third server accepts the remaining bytes, but lacks the first extent.
     let away = cluster.servers[0].data.with_extension("away");
     std::fs::rename(&cluster.servers[0].data, &away).expect("the disk goes");
     std::fs::create_dir(&cluster.servers[0].data).expect("an empty one comes");
@@ -441,7 +441,7 @@ async fn an_extent_that_is_lost_is_never_acknowledged() {
     assert_eq!(cluster.get(0, "/stat?path=/lost").await.0, 404);
     assert_eq!(offset(&tus.head(2).await), bytes.len() - 1, "it is kept, and does not look complete");
 
-    // The disk comes back, and the upload with it.
+    // When the disk returns, the upload can complete.
     cluster.servers[1].start();
     let id = location.rsplit('/').next().expect("an id").to_owned();
     within(Duration::from_secs(120), "the upload is whole", async || {
@@ -451,7 +451,7 @@ async fn an_extent_that_is_lost_is_never_acknowledged() {
     assert_eq!(cluster.read(&cluster.admin, 2, "/lost").await.expect("it is there"), bytes);
 }
 
-/// A read that is slower than what is deleted lingers goes on to its last byte, whatever becomes of the file.
+/// A read that outlasts `garbage.linger` completes even if its file is deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_read_outlives_its_file() {
     let cluster = set_up(3, 3).await;
@@ -462,14 +462,14 @@ async fn a_slow_read_outlives_its_file() {
     let answer = cluster.http.get(call).bearer_auth(&admin.token).send().await.expect("an answer");
     assert_eq!(answer.status(), 200);
     let (mut stream, mut read) = (answer.bytes_stream(), Vec::new());
-    // The pin comes in half of the second for which bytes linger; the end of all names comes after it.
+    // The read pins the content after half of the one-second linger. The file is deleted after that.
     while read.len() < EXTENT {
         read.extend_from_slice(&stream.next().await.expect("more").expect("no break"));
     }
     tokio::time::sleep(Duration::from_millis(1500)).await;
     assert_eq!(cluster.put(admin, 2, "/update?path=/read", "short", &[]).await.0, 200);
     delete(&cluster, "/read").await;
-    // So long that all would be gone many times over.
+    // Waits for several linger periods.
     let many = cluster.blobs_on_disks().len();
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert!(cluster.blobs_on_disks().len() + 2 >= many, "nothing goes that is being read");

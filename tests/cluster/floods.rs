@@ -1,5 +1,5 @@
-//! Strangers with sockets: they hold connections open at every port and say nothing, or half of something, or read
-//! nothing. Nobody notices.
+//! Unauthenticated connection floods at every port must not affect users. The connections stay idle, send partial
+//! requests or never read.
 
 use std::fs::File;
 use std::time::{Duration, Instant};
@@ -9,9 +9,9 @@ use tokio::io::AsyncReadExt;
 use ringmaster_harness::crowd::{Crowd, Manner, addresses, unread_downloads};
 use ringmaster_harness::{Cluster, DEADLINE, Setup, noise, until};
 
-/// What a login shell has, and fewer than a crowd at one port has connections.
+/// The descriptor limit of a login shell, which is below the number of flood connections per port.
 const DESCRIPTORS: u32 = 1024;
-/// A request of a user who is alone takes milliseconds; this one waits for nothing that a flood could hold.
+/// A request normally takes milliseconds, and must not wait for any resource that a flood can hold.
 const NORMAL: Duration = Duration::from_secs(10);
 
 /// Waits until no other flood runs, because two at once would saturate the processors. A file lock excludes tests in
@@ -26,7 +26,7 @@ async fn one_flood_at_a_time() -> File {
 }
 
 async fn cluster_of_few_descriptors() -> Cluster {
-    // The crowd shares the processors with the nodes, which must not be mistaken for a failure of the leader.
+    // The flood competes with the nodes for the CPU, which must not be mistaken for a leader failure.
     let mut cluster = Cluster::prepare(&Setup::new(3, 3).with_long_election_timeout());
     for process in cluster.nodes.iter_mut().chain(&mut cluster.servers) {
         process.descriptors = Some(DESCRIPTORS);
@@ -38,7 +38,7 @@ async fn cluster_of_few_descriptors() -> Cluster {
     cluster
 }
 
-/// Files that come and go through each node. Each request succeeds at once, or it is told which did not.
+/// Writes and reads files through each node, without retries. The error names the failed request.
 async fn a_user_works(cluster: &Cluster, name: &str) -> Result<(), String> {
     for at in (0..cluster.nodes.len()).filter(|at| cluster.nodes[*at].is_started()) {
         for file in 0..5 {
@@ -73,7 +73,7 @@ async fn all_are_up(cluster: &Cluster) -> Result<(), String> {
     Ok(())
 }
 
-/// Who leads, and in which term.
+/// The leader and its term.
 async fn leadership(cluster: &Cluster) -> (usize, u64) {
     let leader = cluster.leader().await;
     (leader, cluster.get(leader, "/cluster").await.1["term"].as_u64().unwrap_or_default())
@@ -101,7 +101,7 @@ async fn strangers_at_every_port_are_not_noticed() {
         flood.stands().await;
         assert_eq!(nobody_notices(&cluster, &format!("{manner:?}")).await, Ok(()), "{manner:?}");
     }
-    // Each listener holds what it may and no more.
+    // Each listener stays within its connection limit.
     for at in 0..3 {
         assert!(cluster.metric(at, "process_max_fds").await == u64::from(DESCRIPTORS));
         let cut = r#"ringmaster_connections_cut_total{listener="users",what="address"}"#;
@@ -128,17 +128,17 @@ async fn a_leader_that_dies_among_strangers_is_replaced() {
     .await;
 }
 
-/// What they may make any process larger by.
+/// Maximum memory growth of a process from unread downloads, in bytes.
 const MEMORY: u64 = 128 << 20;
 const DOWNLOADS: usize = 900;
 
-/// One user begins nine hundred downloads and reads none of them. Another one works beside them.
+/// One user starts 900 downloads and reads none, while another user keeps working.
 #[tokio::test(flavor = "multi_thread")]
 async fn downloads_that_nobody_reads_take_little_memory_and_are_not_noticed() {
     let _alone = one_flood_at_a_time().await;
     let cluster = Cluster::start(1, 2).await;
     let (anna, ben) = (cluster.user("anna").await, cluster.user("ben").await);
-    // More than all that the kernels keep of a connection.
+    // Larger than the socket buffers of a connection.
     let large = noise(7, 40 << 20);
     assert_eq!(cluster.put(&anna, 0, "/write?path=/large", large.clone(), &[]).await.0, 201);
     assert!(cluster.read(&anna, 0, "/large").await.as_ref() == Ok(&large));
@@ -152,7 +152,7 @@ async fn downloads_that_nobody_reads_take_little_memory_and_are_not_noticed() {
 
     let begun = Instant::now();
     let mut longest = Duration::ZERO;
-    // Longer than whatever reads ahead goes on with it.
+    // Long enough for all read-ahead to finish.
     while begun.elapsed() < Duration::from_secs(5) {
         let (path, bytes, asked) = (format!("/{}", begun.elapsed().as_micros()), noise(1, 40_000), Instant::now());
         let (status, said) = cluster.put(&ben, 0, &format!("/write?path={path}"), bytes.clone(), &[]).await;
@@ -167,7 +167,7 @@ async fn downloads_that_nobody_reads_take_little_memory_and_are_not_noticed() {
         assert!(grown < MEMORY, "{}: {grown} bytes", process.name);
     }
 
-    // Whoever reads on gets all of it.
+    // A client that resumes reading gets the complete file.
     let mut last = held.pop().expect("there are many");
     drop(held);
     let mut read = vec![0; large.len()];

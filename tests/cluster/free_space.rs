@@ -1,4 +1,4 @@
-//! Room on file servers that are full: what was deleted gives it back in seconds, and says when.
+//! Full file servers reclaim the space of deleted files within seconds, and report when.
 
 use std::fs;
 use std::process::Command;
@@ -13,7 +13,7 @@ use ringmaster_harness::{Cluster, Process, Setup, noise, until};
 
 const MIB: usize = 1 << 20;
 
-/// Each server may hold so much; the defaults of garbage are what operators have.
+/// Starts servers with these capacities and the default garbage settings.
 async fn small_servers(nodes: usize, capacities: &[&str]) -> Cluster {
     with_capacities(&Setup::new(nodes, capacities.len()), capacities).await
 }
@@ -28,7 +28,7 @@ async fn with_capacities(setup: &Setup, capacities: &[&str]) -> Cluster {
     cluster.nodes.iter_mut().for_each(Process::start);
     cluster.wait_ready().await;
     cluster.admin = cluster.user("admin").await;
-    // One after the other, so that their ids are in this order.
+    // Starts the servers sequentially, so that their ids are in this order.
     for at in 0..capacities.len() {
         cluster.servers[at].start();
         cluster.wait_for_servers(at + 1).await;
@@ -56,7 +56,7 @@ fn shown(cluster: &Cluster, command: [&str; 2]) -> String {
     String::from_utf8_lossy(&shown.stdout).into_owned()
 }
 
-/// The servers that a new file goes to, the primary first.
+/// Writes a file and returns the ids of its servers, the primary first.
 async fn placed(cluster: &Cluster, number: u64, bytes: usize) -> Vec<u64> {
     let (status, stat) =
         cluster.insist_put(&cluster.admin, 0, &format!("/write?path=/{number}"), &noise(number, bytes)).await;
@@ -76,7 +76,7 @@ async fn a_server_above_the_high_water_mark_is_passed_by() {
         cluster.ring_row(0).await["full"] == true
     })
     .await;
-    // Placement may go by rows that were read a moment ago.
+    // Placement may use a slightly stale view.
     tokio::time::sleep(Duration::from_millis(100)).await;
     for number in 100..110 {
         assert!(!placed(&cluster, number, 1000).await.contains(&1));
@@ -113,7 +113,7 @@ async fn a_full_server_gives_back_what_was_deleted_and_says_when() {
     let started = Instant::now();
     delete(&cluster, "/d").await;
 
-    // In the meantime the refusal says what is going on, and so does the status.
+    // Until then, the error and the status explain the pending deletions.
     let body = noise(9, 8 * MIB);
     until("the refusal says that it is about to end", async || {
         let (status, said) = cluster.put(&cluster.admin, 1, "/write?path=/new", body.clone(), &[]).await;
@@ -148,7 +148,8 @@ async fn a_full_server_gives_back_what_was_deleted_and_says_when() {
     until("nothing waits any more", async || waits(&cluster, 0).await.is_empty()).await;
 }
 
-/// Fifty files of 60 MB are announced for servers of 400 MiB, and one byte of each comes; then as much as is held in memory.
+/// Fifty uploads declare 60 MB each to servers of 400 MiB. They send one byte each, and in a second round as much as is
+/// buffered in memory.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_announced_and_does_not_come_takes_nobodys_room() {
     const ANNOUNCED: usize = 60_000_000;
@@ -171,7 +172,7 @@ async fn what_is_announced_and_does_not_come_takes_nobodys_room() {
             cluster.metric(0, r#"ringmaster_requests_in_hand{class="uploads"}"#).await == held.len() as u64
         })
         .await;
-        // Longer than the servers' words of their room are on their way.
+        // Long enough for the servers' free space reports to arrive.
         let start = Instant::now();
         let mut written = 0;
         while start.elapsed() < Duration::from_secs(4) {
@@ -185,7 +186,7 @@ async fn what_is_announced_and_does_not_come_takes_nobodys_room() {
     }
 }
 
-/// A read that began before the deletion may have to open its file again. It is at another node than the leader.
+/// A read that began before the deletion may have to reopen its file. The read runs at a follower.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_running_read_needs_stays_and_what_it_does_not_need_goes() {
     let cluster = small_servers(3, &["48MiB", "48MiB"]).await;
@@ -195,7 +196,7 @@ async fn what_a_running_read_needs_stays_and_what_it_does_not_need_goes() {
         assert_eq!(cluster.insist_put(&cluster.admin, 0, &call, bytes).await.0, 201);
     }
     delete(&cluster, "/earlier").await;
-    // A read of the very state in which it went could be one from just before.
+    // Advances the state: a read at the very state of the deletion could have begun just before it.
     assert_eq!(cluster.insist_put(&cluster.admin, 0, "/write?path=/between", b"bytes").await.0, 201);
     let follower = cluster.follower().await;
     let call = format!("{}/read?path=/slow", cluster.url(follower));
@@ -205,13 +206,13 @@ async fn what_a_running_read_needs_stays_and_what_it_does_not_need_goes() {
     let mut got = stream.next().await.expect("a piece").expect("whole").to_vec();
     delete(&cluster, "/slow").await;
 
-    // Room for one of the two files is wanted, and comes from the one that nobody reads.
+    // The new file needs the space of one deleted file, and gets that of the unread one.
     let wanted = noise(3, 20 * MIB);
     until("the room of the file that was deleted before is had", async || {
         cluster.put(&cluster.admin, 0, "/write?path=/a", wanted.clone(), &[]).await.0 == 201
     })
     .await;
-    // Room for a third file is not had while the read runs, though it is wanted all the time.
+    // A third file gets no space while the read runs, despite constant retries.
     let start = Instant::now();
     while start.elapsed() < Duration::from_secs(20) {
         let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/b", noise(4, 20 * MIB), &[]).await;
@@ -277,7 +278,7 @@ async fn of_servers_of_different_size_those_with_room_take_a_large_file_however_
     form.extend_from_slice(&bytes);
     form.extend_from_slice(format!("\r\n--{boundary}--\r\n").as_bytes());
     let kind = format!("multipart/form-data; boundary={boundary}");
-    // The small ones have the fewest files each time.
+    // The small servers always have the fewest files.
     for turn in 0..3 {
         let call = |how: &str| format!("/write?path=/{how}");
         let stat = match turn {
@@ -290,14 +291,14 @@ async fn of_servers_of_different_size_those_with_room_take_a_large_file_however_
     for path in ["/streamed", "/form", "/known"] {
         assert!(cluster.read(&cluster.admin, 0, path).await.as_ref() == Ok(&bytes), "{path}");
     }
-    // What fits nowhere twice is refused before its bytes have come.
+    // A file without space for two copies is refused before its body arrives.
     let start = Instant::now();
     let (status, said) = cluster.put(&cluster.admin, 0, "/write?path=/huge", noise(2, 250 * MIB), &[]).await;
     assert_eq!((status, &said["code"]), (507, &json!("storage_full")), "{said}");
     println!("refused after {:?}", start.elapsed());
 }
 
-/// The one lane goes on, and the copy that was lost is made from it on a server with room.
+/// The remaining stream continues, and repair recreates the lost copy on a server with free space.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_runs_full_in_the_middle_of_an_upload_costs_its_client_nothing() {
     let cluster = small_servers(1, &["60MiB", "60MiB", "200MiB"]).await;
@@ -313,7 +314,8 @@ async fn a_server_that_runs_full_in_the_middle_of_an_upload_costs_its_client_not
     for piece in pieces.by_ref().take(10) {
         sender.send(Ok(piece)).await.expect("it is taken");
     }
-    // The servers with the lowest ids have the upload; this one has its primary elsewhere, its backup at the first.
+    // The upload uses the servers with the lowest ids. This file has its primary elsewhere and its backup on the first
+    // server.
     let (status, stat) = cluster.put(&cluster.admin, 0, "/write?path=/between", noise(2, 45 * MIB), &[]).await;
     assert_eq!((status, replicas(&stat)), (201, vec![1, 3]), "{stat}");
     for piece in pieces {

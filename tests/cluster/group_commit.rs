@@ -1,4 +1,4 @@
-//! Writers share the log's syncs.
+//! Concurrent writers share syncs of the Raft log.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Groups: what is shared with one is shared with whoever is in it, at all nodes, and for no longer.
+//! A share with a group applies to its current members, at all nodes.
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -15,7 +15,8 @@ async fn reads(cluster: &Cluster, user: &User, node: usize) -> u16 {
     cluster.get_as(user, node, "/stat?owner=admin&path=/team/plan").await.0
 }
 
-/// A shared directory, a manager without other rights, members who come and go, a lock that goes with its right, and the end.
+/// Covers a shared directory, an unprivileged manager, membership changes, a lock that ends with the access, and the
+/// group's deletion.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_group_lives_and_what_was_shared_with_it_goes_with_it() {
     let cluster = Cluster::start(3, 2).await;
@@ -33,7 +34,7 @@ async fn a_group_lives_and_what_was_shared_with_it_goes_with_it() {
     }
     assert_eq!(cluster.post(admin, 0, "/admin/groups", &json!({"name": "a team"})).await.0, 400);
 
-    // Who manages it needs no other right.
+    // A group's manager needs no other privilege.
     let add = |username: &str, manager: bool| json!({"group": "team", "username": username, "manager": manager});
     assert_eq!(members(&cluster, &bob, "", add("bob", true)).await, 404, "he does not know of it");
     assert_eq!(members(&cluster, admin, "", add("bob", true)).await, 204);
@@ -63,7 +64,7 @@ async fn a_group_lives_and_what_was_shared_with_it_goes_with_it() {
     assert!(out(&cluster, Some(&bob), &["groups"], 0).contains("you are a manager"));
     assert_eq!(out(&cluster, Some(&zoe), &["groups"], 0).lines().count(), 1);
 
-    // What hung on the right goes with it: her lock keeps nobody out.
+    // A member's lock ends when she loses access.
     let lock =
         cluster.post(&eve, 0, "/lock", &json!({"owner": "admin", "path": "/team/plan", "ttl_ms": 600_000})).await;
     assert_eq!(lock.0, 200, "{}", lock.1);

@@ -1,4 +1,4 @@
-//! Links that ask for something: a password, or to be one of so many. And shares of strangers, which wait.
+//! Links with a password or a download limit, and shares that await acceptance.
 
 use reqwest::redirect::Policy;
 use reqwest::{Method, RequestBuilder};
@@ -9,7 +9,7 @@ use ringmaster_harness::{Cluster, User};
 
 const BYTES: &[u8] = b"for some";
 
-/// Somebody without an account, and the browser's memory of one link.
+/// A browser without an account, which stores the cookie of one link.
 struct Guest {
     http: reqwest::Client,
     pass: Option<String>,
@@ -17,7 +17,7 @@ struct Guest {
 
 struct Said {
     status: u16,
-    /// Where the browser is sent on to.
+    /// The redirect target.
     to: Option<String>,
     waits: bool,
     body: Vec<u8>,
@@ -64,7 +64,7 @@ impl Guest {
     }
 }
 
-/// Makes a link on the command line: the path of its url.
+/// Creates a link with the CLI and returns the path of its URL.
 fn link(cluster: &Cluster, user: &User, arguments: &[&str]) -> String {
     let url: reqwest::Url = out(cluster, Some(user), arguments, 0).trim().parse().expect("a url");
     url.path().to_owned()
@@ -84,7 +84,7 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
     let name = "/report\u{202e}fdp.exe";
     let link = link(&cluster, &bob, &["link", name, "--downloads", "3", "--ttl", "1h"]);
 
-    // Whoever looks at what a url is uses nothing up.
+    // Viewing the landing page does not count as a download.
     for node in [0, 1, 2, 0, 1, 2] {
         let page = Guest::new().get(&cluster, node, &link).await;
         let text = page.text();
@@ -94,7 +94,7 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
         assert_eq!(program.status(), 403);
     }
 
-    // Twelve at once, each at another node than the one before.
+    // Twelve concurrent downloads, spread over the nodes.
     let come = (0..12).map(|at| {
         let (cluster, link) = (&cluster, &link);
         async move {
@@ -128,7 +128,7 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
     let shown = out(&cluster, Some(&bob), &["key", "ls"], 0);
     assert!(shown.contains("3 of 3 downloads") && !shown.contains('\u{202e}'), "{shown}");
 
-    // One who presses the button twice is one visitor, before any answer has come.
+    // A double click counts once, even before the first response arrives.
     let asked = json!({"name": "one", "path": name, "permission": "read", "downloads": 1});
     let made = cluster.post(&bob, 0, "/keys", &asked).await.1;
     let link = made["link"].as_str().expect("a link");
@@ -137,7 +137,7 @@ async fn a_link_has_so_many_downloads_at_all_nodes_together() {
     }
     assert_eq!(Guest::new().post(&cluster, 1, link, "visitor=other").await.status, 404);
 
-    // Its halves open no other door, where nothing would be counted.
+    // The link's access key and secret work in no other API, where downloads would not be counted.
     let half = |of: &str| made[of].as_str().expect("text");
     for node in 0..3 {
         let request = cluster.http.get(format!("{}/read", cluster.url(node))).query(&[("path", name)]);
@@ -181,7 +181,7 @@ async fn a_link_with_a_password_opens_to_who_knows_it() {
         assert!(!log.contains("let me in") && !log.contains(&link), "the password, or the link, is in a log");
     }
 
-    // Who guesses has to wait, and no other link does.
+    // Wrong passwords throttle only this link.
     let asked = json!({"name": "b", "path": "/trip", "permission": "read", "password": "b"});
     let made = cluster.post(&ann, 0, "/keys", &asked).await.1;
     let other = made["link"].as_str().expect("a link").to_owned();
@@ -195,7 +195,7 @@ async fn a_link_with_a_password_opens_to_who_knows_it() {
     assert_eq!(Guest::new().post(&cluster, 0, &link, "password=let+me+in").await.status, 429, "unseen");
     assert_eq!(Guest::new().post(&cluster, 0, &other, "password=b").await.status, 303);
 
-    // It dies with its maker's right, for who has been let in as well.
+    // The link ends when its creator loses access, even for visitors already admitted.
     let back = json!({"path": "/trip", "username": "bob"});
     assert_eq!(cluster.post(&ann, 0, "/unshare", &back).await.0, 204);
     for node in 0..3 {

@@ -1,4 +1,4 @@
-//! Bytes that a backup still reads stay, whatever is deleted meanwhile.
+//! A backup's hold keeps the data of deleted files on disk.
 
 use std::time::Instant;
 
@@ -10,7 +10,7 @@ use ringmaster_harness::{Cluster, noise, until};
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hold_keeps_deleted_bytes_until_it_ends() {
     let cluster = Cluster::set_up(quick(1, 2)).await;
-    // How long garbage takes to go where nothing holds it.
+    // Measures how long garbage collection takes without a hold.
     write(&cluster, "/unheld", noise(9, 10_000)).await;
     assert_eq!(
         cluster.post(&cluster.admin, 0, "/delete", &json!({"path": "/unheld", "permanently": true})).await.0,
@@ -29,7 +29,7 @@ async fn a_hold_keeps_deleted_bytes_until_it_ends() {
     assert_eq!(cluster.post(&eve, 0, "/admin/backup/hold", &renew).await.0, 403, "for admins");
     assert_eq!(cluster.post(&cluster.admin, 0, "/delete", &json!({"path": "/a", "permanently": true})).await.0, 204);
 
-    // Another file's garbage is gone after half of such a time.
+    // Twice the time that collection took without a hold.
     tokio::time::sleep(linger * 2).await;
     assert_eq!(cluster.blobs_on_disks().len(), 2);
     let url = format!("{}/admin/backup/blob?blob_id={blob}&size=10000", cluster.url(0));
@@ -45,7 +45,7 @@ async fn a_hold_keeps_deleted_bytes_until_it_ends() {
     until("the bytes are gone", async || cluster.blobs_on_disks().is_empty()).await;
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/hold", &renew).await.0, 404, "it has ended");
 
-    // One that nobody renews ends by itself.
+    // A hold that is not renewed expires.
     write(&cluster, "/b", noise(2, 10_000)).await;
     let short = json!({"hold_id": "1".repeat(32), "ttl_ms": 3_000});
     assert_eq!(cluster.post(&cluster.admin, 0, "/admin/backup/hold", &short).await.0, 204);

@@ -1,4 +1,4 @@
-//! One `Idempotency-Key`, one effect, one answer: also at another node and under another leader.
+//! Requests with the same `Idempotency-Key` take effect once and get the same response, across nodes and leaders.
 
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
@@ -61,7 +61,7 @@ async fn a_refusal_is_remembered_as_well() {
     assert_eq!(keyed(&cluster, 1, "/delete", &body, "delete-2").await.0, 204);
 }
 
-/// An attempt that was held up on its way must not take effect after its client was refused.
+/// A delayed attempt must not take effect after its client has received a rejection.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refusal_before_the_bytes_have_come_is_remembered_as_well() {
     let cluster = Cluster::start(3, 2).await;
@@ -80,15 +80,15 @@ async fn a_refusal_before_the_bytes_have_come_is_remembered_as_well() {
     assert_eq!(cluster.post(admin, 0, "/delete", &json!({"path": "/late"})).await.0, 204);
     assert_eq!(cluster.put(admin, 2, "/write?path=/late", "late", &write).await.0, 409, "the same operation");
     assert_eq!(cluster.put(admin, 2, "/write?path=/late", "late", &[("Idempotency-Key", "write-2")]).await.0, 201);
-    // A change that is possible is not refused for the look at it.
+    // The precheck does not reject a valid change.
     assert_eq!(cluster.put(admin, 1, "/update?path=/late", large, &[("Idempotency-Key", "update-2")]).await.0, 200);
 }
 
-/// The first attempt hangs with half of its body at one node; its client goes to another node, is refused, and is told
-/// so. The first attempt must not take effect after that.
+/// The first attempt stalls mid-body at one node, and its retry at another node is rejected. The first attempt must not
+/// take effect after that.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_attempt_that_hangs_does_nothing_after_its_repeat_was_refused() {
-    // What is to be packed is in memory until it is whole.
+    // A body for a pack would be buffered in memory until it is complete.
     let cluster = Cluster::set_up(Setup::new(3, 2).without_packs()).await;
     let admin = &cluster.admin;
     assert_eq!(cluster.put(admin, 0, "/write?path=/f", "one", &[]).await.0, 201);
@@ -98,7 +98,7 @@ async fn an_attempt_that_hangs_does_nothing_after_its_repeat_was_refused() {
     let hanging = cluster.put(admin, 0, "/update?path=/f", stream, &key);
     let meanwhile = async {
         rest.write_all(b"tw").await.expect("it is sent");
-        // Its early look at the directory is behind it, so the lock cannot stop it.
+        // The first attempt has passed its precheck, which therefore cannot see the lock.
         until("the first bytes are on a file server", async || {
             cluster.servers.iter().any(|server| !files_below(&server.data.join("tmp")).is_empty())
         })
@@ -133,7 +133,7 @@ pub(crate) async fn keyed(cluster: &Cluster, node: usize, call: &str, body: &Val
     (answer.status().as_u16(), answer.json().await.unwrap_or(Value::Null))
 }
 
-/// Strangers sign up without an account, so nobody owns their keys: each username has its own.
+/// Signups are unauthenticated, so their idempotency keys are scoped by username.
 #[tokio::test(flavor = "multi_thread")]
 async fn two_strangers_may_sign_up_under_the_same_key() {
     let cluster = Cluster::start(1, 2).await;

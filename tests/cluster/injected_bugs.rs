@@ -1,4 +1,4 @@
-//! Bugs that these tests have to catch, each planted. `docs/develop/testing.md` has the list of all of them.
+//! Injected bugs that these tests must catch. `docs/develop/testing.md` lists them all.
 
 use ringmaster::domain::plant::Plant;
 

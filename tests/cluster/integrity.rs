@@ -1,4 +1,4 @@
-//! Bytes that rot on the disks: right ones are served, bad copies are replaced, and nobody has to read to find them.
+//! Disk corruption: reads return correct data, bad copies are replaced, and scrubbing finds those that nobody reads.
 
 use std::fs;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use crate::extents::{EXTENT, small_extents};
 use crate::repair::{admin_post, brisk, fill};
 use ringmaster_harness::{Cluster, Setup, files_below, noise, packed_below, sha256, trailer, until};
 
-/// The file of a file's copy on the server at a position.
+/// The blob file of replica number `copy` of `path`.
 async fn copy_on_disk(cluster: &Cluster, path: &str, copy: usize) -> PathBuf {
     let stat = cluster.get(0, &format!("/stat?path={path}")).await.1;
     let server = stat["replicas"][copy]["server_id"].as_u64().expect("an id");
@@ -40,7 +40,7 @@ fn flip_a_bit(file: &PathBuf) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flipped_bit_a_truncated_and_a_missing_blob_are_served_right_and_repaired() {
-    // With two servers there is no other place: each copy is repaired where it is.
+    // With only two servers, each copy is repaired in place.
     for servers in [2, 4] {
         let cluster = Cluster::set_up(brisk(3, servers).without_packs()).await;
         fill(&cluster, "f", 6).await;
@@ -53,7 +53,7 @@ async fn a_flipped_bit_a_truncated_and_a_missing_blob_are_served_right_and_repai
             let bytes = cluster.read(&cluster.admin, 0, &format!("/f{number}")).await.expect("it is served");
             assert_eq!(sha256(&bytes), sha256(&noise(number, 20_000 + number as usize)), "file {number}");
         }
-        // The backup of /f3 is read by nobody: the scrubber finds it.
+        // The backup copy of /f3 is never read, so the scrubber must find it.
         admin_post(&cluster, "/admin/scrub", json!({})).await;
         cluster.wait_whole(&cluster.admin, 2).await;
         let mut met = 0;
@@ -86,7 +86,7 @@ async fn both_copies_rot(packs: bool) {
     }
     for _ in 0..3 {
         let read = cluster.read(&cluster.admin, 0, "/f0").await;
-        // What was sent before the damage was met may be a broken answer; a whole one would be wrong.
+        // The response may be aborted after it has begun, but must not complete.
         assert!(matches!(read, Err(500 | 0)), "{:?}", read.map(|bytes| bytes.len()));
     }
     until("both are known as damaged", async || {
@@ -98,14 +98,14 @@ async fn both_copies_rot(packs: bool) {
     let (status, answer) = cluster.get(0, "/read?path=/f0").await;
     assert_eq!((status, answer["code"].as_str()), (500, Some("data_corrupt")), "{answer}");
     assert_eq!(cluster.listed(&cluster.admin).await.len(), 2, "the record is kept");
-    // A new version is a way out.
+    // Writing a new version recovers the file.
     let (status, answer) = cluster.put(&cluster.admin, 0, "/update?path=/f0", noise(9, 20_000), &[]).await;
     assert_eq!(status, 200, "{answer}");
     cluster.wait_whole(&cluster.admin, 2).await;
     cluster.wait_no_orphans(&cluster.admin).await;
 }
 
-/// Has the server at a position store other bytes under the ids of its copy of `bytes`, with checksums that fit them.
+/// Replaces the copy of `bytes` on server `at` with other content that has the same ids and valid checksums.
 async fn swap(cluster: &Cluster, at: usize, bytes: &[u8]) {
     let (clock, identity) = (SharedClock::system(), cluster.servers[at].identity());
     let server = ServerAddress {
@@ -126,7 +126,7 @@ async fn swap(cluster: &Cluster, at: usize, bytes: &[u8]) {
     blobs.put(&server, put, stream::iter([Ok(vec![0; bytes.len()].into())]).boxed()).await.expect("stored");
 }
 
-/// Only the index can tell. With two servers each copy is repaired where it is.
+/// Only the digest in the index reveals the mismatch. With two servers, each copy is repaired in place.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_and_is_replaced() {
     let cluster = Cluster::set_up(Setup::new(1, 2).without_file_cache()).await;
@@ -135,7 +135,7 @@ async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_a
         let compared = async || told(&cluster, at, "ringmaster_fileserver_inventories_total").await >= Some(1);
         until("no inventory is under way, which would miss a copy while it is swapped", compared).await;
     }
-    // Packed, in a file, and the first of two extents; whole, and a part.
+    // A packed copy, a standalone copy and the first of two extents, each with full and ranged reads.
     let sizes = [4_000, 300_000, EXTENT + 1_000].into_iter();
     for (seed, (size, part)) in (1..).zip(sizes.flat_map(|size| [(size, 0..size), (size, 7..99)])) {
         let bytes = noise(seed, size);
@@ -145,7 +145,7 @@ async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_a
         let first = &bytes[..size.min(EXTENT)];
         swap(&cluster, primary, first).await;
         let digest = sha256(first);
-        // Again and again, since a node that has a doubt about the primary reads the backup.
+        // Reads repeatedly, because a node that suspects the primary reads the backup.
         until("both copies are right again", async || {
             let read = cluster.http.get(format!("{}/read?path=/{seed}", cluster.url(0)));
             let read = read
@@ -159,7 +159,7 @@ async fn a_copy_with_other_bytes_that_passes_its_own_checksums_is_never_served_a
     }
 }
 
-/// The file with a small copy, and where in it: on the server at a position.
+/// The server index, pack file and offset of replica number `copy` of `path`.
 async fn packed(cluster: &Cluster, path: &str, copy: usize) -> (usize, PathBuf, usize) {
     let stat = cluster.get(0, &format!("/stat?path={path}")).await.1;
     let at = cluster.positions().await[&stat["replicas"][copy]["server_id"].as_u64().expect("an id")];
@@ -187,7 +187,7 @@ async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() 
             assert_eq!(sha256(&bytes), sha256(&noise(number, 20_000 + number as usize)), "file {number}");
         }
     };
-    // In the bytes, in the record before them, and in a backup that nobody reads.
+    // Corrupts content, a record header, and a backup copy that is never read.
     let (_, file, start) = packed(&cluster, "/f0", 0).await;
     flip_at(&file, start + 10_000);
     let (_, file, start) = packed(&cluster, "/f1", 0).await;
@@ -199,7 +199,7 @@ async fn small_copies_that_share_a_file_rot_one_by_one_and_come_back_together() 
     cluster.wait_whole(&cluster.admin, 2).await;
     cluster.wait_no_orphans(&cluster.admin).await;
 
-    // One server comes back without its index, one with a damaged one, one without anything.
+    // The servers restart with a missing pack index, a damaged one, and no packs at all.
     for at in 0..3 {
         cluster.servers[at].kill();
         let packs = cluster.servers[at].data.join("packs");

@@ -1,4 +1,4 @@
-//! How a file server becomes known, stays it, and is let go.
+//! Admission, reconnection and removal of file servers.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use ringmaster_harness::{Cluster, Port, Process, join_token, until, write_secret};
 
-/// A file server that nobody knows yet, with this text as its join token.
+/// Configures an unregistered file server with this join token.
 pub(crate) fn newcomer(cluster: &Cluster, name: &str, token: &str) -> Process {
     let (port, metrics) = (Port::take(), Port::take());
     write_secret(&cluster.dir.path().join(format!("{name}.token")), token);
@@ -39,7 +39,7 @@ pub(crate) fn uuid(server: &Process) -> ServerUuid {
     ServerUuid::parse(kept["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
 }
 
-/// It ends by itself, and says why.
+/// Starts the server and asserts that it exits with an error that contains `why`.
 async fn is_refused(mut server: Process, why: &str) {
     server.start();
     let code = server.wait_exit().await;
@@ -56,7 +56,7 @@ async fn a_token_lets_one_server_in_and_no_other() {
     cluster.servers.push(second);
     cluster.wait_for_servers(2).await;
     is_refused(newcomer(&cluster, "third", token.as_str()), "already used by another or a removed file server").await;
-    // The one that it let in comes again with it, and without it, also after all nodes have started anew.
+    // The admitted server reconnects with and without the token, also after all nodes restart.
     cluster.servers[1].kill();
     fs::remove_file(cluster.dir.path().join("second.token")).expect("it was there");
     cluster.nodes.iter_mut().for_each(Process::kill);
@@ -75,11 +75,11 @@ async fn tokens_that_are_none_are_refused_with_what_to_do() {
     let token = |ends_ms| JoinToken { authority: ours, id: TokenId(clock.random_u128()), ends_ms, replaces: None };
     let ended = token(clock.wall_ms() - 1).sign(&secret(&cluster));
     is_refused(newcomer(&cluster, "late", ended.as_str()), "the join token has expired: create another").await;
-    // Of who knows the authority, which is no secret, and not the secret.
+    // A forgery with the public CA key but the wrong cluster secret.
     let forged = token(clock.wall_ms() + 60_000).sign(&ClusterSecret::from_bytes([1; 32]));
     is_refused(newcomer(&cluster, "forger", forged.as_str()), "the join token is for another cluster").await;
     is_refused(newcomer(&cluster, "careless", "a token"), "this is not a join token").await;
-    // Whoever has another cluster's token believes that cluster alone, so nobody here is heard.
+    // A server with another cluster's token trusts only that cluster, and so rejects these nodes.
     let foreign = join_token(&ClusterSecret::from_bytes([1; 32]), None);
     let mut lost = newcomer(&cluster, "lost", foreign.as_str());
     lost.start();
@@ -113,7 +113,7 @@ async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
         "{}",
         cluster.servers[1].log_tail()
     );
-    // Made by the command, online, for this very server.
+    // The CLI creates a replacement token for this server online.
     let out = cluster.dir.path().join("replacing.token");
     let made = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(["--url", cluster.url(0), "join-token", "--replace", &own.to_string(), "--out"])
@@ -127,7 +127,7 @@ async fn a_lost_key_is_replaced_by_a_token_for_that_server_alone() {
     fs::rename(&out, &token).expect("moved");
     cluster.servers[1].start();
     cluster.wait_for_servers(2).await;
-    // The old key is nobody's any more, though its certificate has not ended.
+    // The old key is rejected although its certificate has not expired.
     let body =
         json!({"uuid": own, "server_id": 2, "epoch": 1, "capacity": 1, "free": 1, "used": 0, "blobs": 0, "errors": 0});
     until("the old key is refused", async || {
@@ -172,14 +172,14 @@ async fn a_server_that_was_removed_is_heard_no_more() {
     assert!(code.is_some_and(|code| code != 0), "{}", cluster.servers[2].log_tail());
 }
 
-/// What each role may call at the port for members.
+/// Checks the calls that each role may make at the member port.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_role_acts_in_another() {
     let cluster = Cluster::start(1, 1).await;
     let beat = json!({"uuid": uuid(&cluster.servers[0]), "server_id": 1, "epoch": 1, "capacity": 1, "free": 1, "used": 0, "blobs": 0, "errors": 0});
     let access = json!({"user_id": 1, "file_id": 2, "mode": "read"});
     let server = cluster.as_server(0);
-    // A certificate of the authority for a server that has never joined.
+    // A valid certificate for a server that has never joined.
     let unknown = cluster.member(Identity::FileServer(ServerUuid(77)));
     let service = cluster.member(Identity::LockService);
     let operator = cluster.member(Identity::Operator);
@@ -196,7 +196,7 @@ async fn no_role_acts_in_another() {
             assert_eq!(answer.expect("an answer").status().as_u16(), expected, "{call}");
         }
     }
-    // Neither the members' calls at the users' port, nor the users' at theirs.
+    // The user port serves no member calls, and the member port no user calls.
     for call in ["/heartbeat", "/register", "/inventory", "/access", "/join", "/restore/rows", "/peer/1/calls"] {
         let answer = cluster.http.post(format!("{}{call}", cluster.url(0))).json(&json!({})).send().await;
         assert_eq!(answer.expect("an answer").status().as_u16(), 404, "{call}");

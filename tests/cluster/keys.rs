@@ -1,4 +1,4 @@
-//! Access keys: programs act for a user at every node, within the key's bounds, for as long as it holds.
+//! An access key acts for its user at every node, within its scope and lifetime.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::accounts::out;
 use ringmaster_harness::{Cluster, PASSWORD, User, until};
 
-/// Both halves of a key, as a program has them.
+/// A client that authenticates with an access key and its secret.
 struct Key {
     access: String,
     secret: String,
@@ -63,7 +63,7 @@ async fn a_program_acts_at_every_node_and_within_its_bounds() {
         }
         assert_eq!(everywhere.get(&cluster, node, "/read?path=/out/0").await.0, 200);
 
-        // Beyond its directory there is nothing, whatever is asked.
+        // Everything outside the key's directory is invisible.
         for call in ["/read?path=/out/0", "/stat?path=/out", "/list?path=/out"] {
             let (status, answer) = bound.get(&cluster, node, call).await;
             assert!([403, 404].contains(&status), "{call}: {status} {}", String::from_utf8_lossy(&answer));
@@ -74,7 +74,7 @@ async fn a_program_acts_at_every_node_and_within_its_bounds() {
         assert!([403, 404].contains(&bound.post(&cluster, node, "/move", &into).await));
     }
 
-    // What is for people alone.
+    // Calls that require a login session.
     for (call, body) in [
         ("/share", json!({"path": "/in", "username": "admin", "permission": "read"})),
         ("/delete", json!({"path": "/out/0", "permanently": true})),
@@ -88,7 +88,7 @@ async fn a_program_acts_at_every_node_and_within_its_bounds() {
     assert_eq!(everywhere.get(&cluster, 2, "/keys").await.0, 403);
     assert_eq!(cluster.get_as(&bob, 2, "/sessions").await.0, 200, "his session goes on");
 
-    // It may put what its user has into the trash.
+    // A key may move its user's files to the trash.
     assert_eq!(everywhere.post(&cluster, 1, "/delete", &json!({"path": "/out/0"})).await, 204);
     assert_eq!(cluster.get_as(&bob, 0, "/stat?path=/out/0").await.0, 404);
 }
@@ -112,14 +112,14 @@ async fn a_key_is_made_once_and_ends_at_every_node() {
     assert_eq!(listed["keys"].as_array().map(Vec::len), Some(1), "{listed}");
     assert!(!listed.to_string().contains(&key.secret), "nobody is shown the secret again");
 
-    // Neither half alone, nor a password in its place.
+    // The access key alone, the secret alone and a password are all rejected.
     let wrong = [(&*key.access, "0000"), (&*key.access, ""), ("bob", PASSWORD), ("0".repeat(32).leak(), &*key.secret)];
     for (access, secret) in wrong {
         let wrong = Key { access: access.to_owned(), secret: secret.to_owned() };
         assert_eq!(wrong.get(&cluster, 0, "/all").await.0, 401, "{access}");
     }
 
-    // Nobody but its user ends it.
+    // Only its owner can revoke a key.
     let revoke = async |user: &User, access: &str| {
         let request = cluster.http.delete(format!("{}/keys/{access}", cluster.url(1))).bearer_auth(&user.token);
         request.send().await.expect("an answer").status().as_u16()
@@ -138,7 +138,7 @@ async fn a_key_is_made_once_and_ends_at_every_node() {
         assert_eq!(key.put(&cluster, node, &format!("/b{node}")).await, 401, "at node {node}");
     }
 
-    // A disabled user's programs do nothing either.
+    // The keys of a disabled user are rejected.
     let other = Key::make(&cluster, &bob, &json!({"name": "second", "permission": "write"})).await;
     out(&cluster, Some(&cluster.admin), &["users", "disable", "bob"], 0);
     for node in 0..3 {
@@ -198,7 +198,7 @@ async fn a_link_opens_one_file_or_folder_without_an_account() {
         assert_eq!(follow(2, &format!("{folder}{outside}")).await.0, status, "{outside}");
     }
 
-    // Of a key that does more nobody is given a url, and one that was made by hand opens nothing.
+    // A key with broader rights gets no link URL, and a URL constructed for it is rejected.
     for asked in
         [json!({"name": "a", "permission": "write", "path": "/trip"}), json!({"name": "b", "permission": "read"})]
     {

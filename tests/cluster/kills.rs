@@ -32,8 +32,8 @@ fn block(base: &[u8], round: usize, at: usize) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn servers_are_killed_in_the_middle_of_uploads_and_downloads() {
-    // A server that is started again within these 10 s was never down in the ring. What is deleted leaves the disks within a
-    // minute, so that twenty files of a gibibyte need no disk for forty.
+    // A server that restarts within 10 s is never declared down. Deleted data is erased within a minute, so twenty 1
+    // GiB files do not need 40 GiB of disk.
     let setup = Setup::new(3, 4)
         .with("RINGMASTER__DETECTION__HEARTBEAT", "200ms")
         .with("RINGMASTER__DETECTION__DEAD_AFTER", "10s")
@@ -61,7 +61,8 @@ async fn servers_are_killed_in_the_middle_of_uploads_and_downloads() {
     }
 }
 
-/// A server that was away for less than a second is up all the time in the ring; it takes bytes once it is admitted.
+/// Restarts a server and waits for its admission. After a short absence the ring still lists it as up, but it accepts
+/// data only once admitted.
 async fn restart(cluster: &mut Cluster, server: usize) {
     cluster.servers[server].start();
     until("the server is admitted", async || {
@@ -72,7 +73,7 @@ async fn restart(cluster: &mut Cluster, server: usize) {
     cluster.wait_for_servers(cluster.servers.len()).await;
 }
 
-/// One of the two servers that take the bytes is killed, and started again afterwards.
+/// Uploads a file, kills one of the two receiving servers midway, and restarts it afterwards.
 async fn upload(
     cluster: &mut Cluster,
     dice: &mut Dice,
@@ -108,7 +109,7 @@ async fn upload(
     })
     .await;
     let victim = taking[dice.pick(taking.len())];
-    // Half of the time while bytes flow, half of the time while they do not.
+    // Kills during the transfer or during a pause, with equal probability.
     if dice.pick(2) == 0 {
         let _ = resume.send(true);
         tokio::time::sleep(Duration::from_millis(dice.below(40))).await;
@@ -124,7 +125,7 @@ async fn upload(
     (stat, digest)
 }
 
-/// The server that the bytes come from is killed, and started again afterwards.
+/// Downloads a file, kills its primary midway, and restarts it afterwards.
 async fn download(
     cluster: &mut Cluster,
     dice: &mut Dice,

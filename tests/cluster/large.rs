@@ -1,5 +1,5 @@
-//! A large file through the command line, while everything dies in turn: file servers again and again, the leader twice, the
-//! program itself twice. `RINGMASTER_TEST_LARGE_MIB` says how large, `RINGMASTER_TEST_ACCIDENT_MS` how often a file server dies.
+//! Transfers a large file with the CLI while file servers are killed repeatedly, and the leader and the CLI twice each.
+//! `RINGMASTER_TEST_LARGE_MIB` sets the size, and `RINGMASTER_TEST_ACCIDENT_MS` the interval between file server kills.
 
 use std::fs::File;
 use std::io::Read;
@@ -17,18 +17,18 @@ use crate::extents::small_extents;
 use ringmaster_harness::{Cluster, noise};
 
 const MIB: u64 = 1 << 20;
-/// Of each process, at any moment.
+/// Maximum peak memory of each process, in bytes.
 const MEMORY: u64 = 200 << 20;
 
-/// What that variable says, to run a test in another size.
+/// Reads a test size from the environment variable `name`.
 pub(crate) fn from_environment(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
 }
 
-/// From this size on most of the file is holes, and it comes back through a pipe: the disk has to have room for the copies.
+/// From this size on, the file is sparse and is downloaded through a pipe, to leave disk space for the copies.
 const HUGE_MIB: u64 = 4096;
 
-/// Makes a file of that many mebibytes, each different, and answers with its digest.
+/// Creates a file of `mib` distinct mebibytes and returns its digest.
 fn make(path: &Path, mib: u64) -> String {
     let filled = if mib < HUGE_MIB { MIB as usize } else { 64 << 10 };
     let mut base = noise(17, filled);
@@ -44,7 +44,7 @@ fn make(path: &Path, mib: u64) -> String {
     hex::encode(hash.finalize())
 }
 
-/// Of all that comes.
+/// The SHA-256 of a stream, in hex.
 fn digest(mut from: impl Read) -> String {
     let (mut hash, mut chunk) = (Sha256::new(), vec![0; 1 << 20]);
     loop {
@@ -67,7 +67,7 @@ fn put(cluster: &Cluster, local: &Path) -> Child {
     command.stderr(Stdio::piped()).spawn().expect("it starts")
 }
 
-/// The upload and how far it has come, by the first node that answers; nothing where none is under way.
+/// The id and offset of the upload in progress, from the first node that reports one.
 async fn come(cluster: &Cluster) -> Option<(String, u64)> {
     for node in cluster.nodes.iter().filter(|node| node.is_started()) {
         let request = cluster.http.get(format!("{}/uploads", node.url)).bearer_auth(&cluster.admin.token);

@@ -1,5 +1,4 @@
-//! Strangers at the addresses of dead members, and members at addresses that are not theirs. Whatever they say, they are not
-//! believed, and nothing is told to them.
+//! An impostor at a dead member's address is not trusted and receives no data, even if it is another member.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,22 +16,22 @@ use tokio::net::TcpListener;
 use ringmaster_harness::tls;
 use ringmaster_harness::{Cluster, Setup, until};
 
-/// How somebody pretends to be a member.
+/// How an impostor poses as a member.
 #[derive(Clone, Copy, Debug)]
 enum As {
-    /// Without TLS, with a friendly answer to everything.
+    /// Without TLS, responding 200 to everything.
     Plain,
     /// With the member's name in a certificate of another cluster.
     Foreign(Identity),
-    /// With a true certificate of this cluster for another role or member.
+    /// With a valid certificate of this cluster for another role or member.
     Other(Identity),
 }
 
-/// Somebody at an address.
+/// A mock server at a member's address.
 struct Liar {
-    /// Requests that came through.
+    /// The number of requests received over TLS.
     requests: Arc<AtomicUsize>,
-    /// Everything that was sent in clear.
+    /// All bytes received without TLS.
     heard: Arc<Mutex<Vec<u8>>>,
 }
 
@@ -68,7 +67,7 @@ impl Liar {
         Self { requests, heard }
     }
 
-    /// Nothing came through, and nothing of the secret.
+    /// Asserts that the impostor has received neither a request nor the secret.
     fn learnt_nothing(&self, secret: &str, what: &str) {
         assert_eq!(self.requests.load(Ordering::SeqCst), 0, "{what}: requests came through");
         let heard = self.heard.lock().expect("no handler panics");
@@ -91,7 +90,7 @@ async fn plain(listener: TcpListener, heard: Arc<Mutex<Vec<u8>>>) {
     }
 }
 
-/// One true node of three makes no majority, whoever answers at the addresses of the two others.
+/// One real node of three is no quorum, even if impostors respond at the other two addresses.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_answers_at_a_dead_nodes_address_makes_no_majority() {
     let server = As::Other(Identity::FileServer(ServerUuid(1)));
@@ -103,7 +102,7 @@ async fn who_answers_at_a_dead_nodes_address_makes_no_majority() {
         let mut liars = Vec::new();
         for at in [1, 2] {
             cluster.nodes[at].kill();
-            // As the third node, the same stranger calls itself what it is not either.
+            // The same false identity is used at the third node's address.
             liars.push(Liar::at(&cluster.nodes[at].ports[1].address(), how, &secret).await);
         }
         for attempt in 0..4 {
@@ -117,7 +116,7 @@ async fn who_answers_at_a_dead_nodes_address_makes_no_majority() {
     }
 }
 
-/// What strangers at the addresses of dead file servers acknowledge is not acknowledged to anybody.
+/// A write that only impostors acknowledge is not acknowledged to the client.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_answers_at_a_dead_file_servers_address_stores_nothing() {
     for how in [
@@ -150,7 +149,7 @@ async fn who_answers_at_a_dead_file_servers_address_stores_nothing() {
     }
 }
 
-/// A file server tells nothing to who answers in the place of a directory node, and does not do what it says.
+/// A file server neither sends data to an impostor of a directory node nor obeys it.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_answers_in_the_place_of_a_directory_node_has_no_file_servers() {
     for how in [As::Plain, As::Foreign(Identity::Directory(NodeId(1))), As::Other(Identity::Operator)] {

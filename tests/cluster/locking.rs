@@ -77,7 +77,7 @@ async fn the_token_of_an_expired_lock_is_refused_once_somebody_else_has_locked()
     let (status, answer) = cluster.put(admin, 2, "/update?path=/f", "late", &late).await;
     assert_eq!((status, answer["code"].as_str()), (423, Some("locked")), "{answer}");
     assert_eq!(cluster.post(admin, 2, "/renew", &json!({"lock_token": old_token})).await.0, 423);
-    // Also when the second holder is done: the old fence is behind the file's last.
+    // The old token stays invalid after the second unlock, because its fence is lower than the file's latest.
     assert_eq!(cluster.post(&bert, 0, "/unlock", &json!({"lock_token": new["lock_token"]})).await.0, 204);
     assert_eq!(cluster.put(admin, 2, "/update?path=/f", "late", &late).await.0, 423);
     assert_eq!(cluster.read(admin, 0, "/f").await, Ok(b"one".to_vec()));
@@ -137,8 +137,8 @@ async fn the_lock_service_asks_what_a_user_may_do() {
     assert_eq!(operator.send().await.expect("an answer").status().as_u16(), 403, "nor an operator's");
 }
 
-/// What has run out before a lock does not keep it: hundreds of remembered operations end in the same second. (That it is
-/// so with a million of them is counted in `src/domain/plan/expiry.rs`.)
+/// Hundreds of idempotency records expire in the same second as the lock, and must not delay it.
+/// `src/domain/plan/expiry.rs` checks this for a million.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_ends_within_a_second_of_its_time_while_much_else_ends() {
     const TTL: Duration = Duration::from_secs(4);
@@ -153,7 +153,7 @@ async fn a_lock_ends_within_a_second_of_its_time_while_much_else_ends() {
     let mut made = 0;
     while locked.elapsed() < TTL - Duration::from_millis(1200) {
         let directories: Vec<_> = (made..made + 32).map(|number| json!({"path": format!("/d{number}")})).collect();
-        // Under a client's key, since only that is remembered for as long as the policy says.
+        // Uses client keys, because the policy's lifetime applies only to those.
         let calls = directories.iter().map(|body| cluster.insist(admin, 0, "/mkdir", body));
         futures_util::future::join_all(calls).await.iter().for_each(|(status, _)| assert_eq!(*status, 201));
         made += 32;

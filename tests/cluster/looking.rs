@@ -1,4 +1,4 @@
-//! `find`, `tree`, `edit` and `watch`, as somebody at a machine uses them.
+//! The commands `find`, `tree`, `edit` and `watch`.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -19,7 +19,7 @@ async fn files_are_found_and_shown_as_a_tree() {
     for (path, bytes) in [("/d/a.txt", 1), ("/d/b/c.txt", 2000), ("/d/b/e/f", 10), ("/d/z", 0), ("/else", 1)] {
         assert_eq!(cluster.put(admin, 0, &format!("/write?path={path}"), vec![0_u8; bytes], &[]).await.0, 201);
     }
-    // Of another time, as its client says.
+    // A file with a client-supplied modification time.
     let old = [("X-OC-Mtime", "1000000000.5")];
     assert_eq!(cluster.put(admin, 0, "/update?path=/d/z", "old", &old).await.1["mtime"], "2001-09-09T01:46:40.500Z");
     let found = |arguments: &[&str]| out(&cluster, &[&["find"], arguments].concat(), 0);
@@ -40,7 +40,7 @@ async fn files_are_found_and_shown_as_a_tree() {
     assert_eq!(out(&cluster, &["tree", "/d"], 0), tree);
     assert_eq!(out(&cluster, &["tree", "--depth", "1"], 0), "/\n├── d/\n└── else\n");
 
-    // What somebody else has is named as the other commands take it; more than a page of it.
+    // Another user's files, more than a page of them, are printed in the form that other commands accept.
     let bob = cluster.user("bob").await;
     for at in 100..230 {
         assert_eq!(cluster.put(&bob, 0, &format!("/write?path=/s/{at}"), "x", &[]).await.0, 201);
@@ -52,7 +52,7 @@ async fn files_are_found_and_shown_as_a_tree() {
     assert!(out(&cluster, &["tree", "bob:/s"], 0).ends_with("├── 228\n└── 229\n"));
 }
 
-/// The exit code of `edit` with that editor, and what it has said.
+/// Runs `edit` with this editor. Returns the exit code and the output.
 fn edit(cluster: &Cluster, editor: &str, temporary: &Path) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     command
@@ -94,7 +94,7 @@ async fn a_file_is_edited_under_a_lock_and_nothing_written_is_lost() {
     assert!(code == Some(1) && said.contains("the editor failed (") && said.contains("or EDITOR to"), "{said}");
     assert_eq!((left(), cluster.get(0, "/locks").await.1["locks"].clone()), (Vec::new(), json!([])));
 
-    // The lock is gone when it comes to storing.
+    // The lock is broken before the edit is saved.
     let broken = script("broken", "echo mine > \"$1\"; \"$R\" unlock --break /notes.txt");
     let (code, said) = edit(&cluster, &broken, &temporary);
     let kept = left();

@@ -1,4 +1,4 @@
-//! Backups that lack files, and restores that break off: what can be had is had, and nobody has to guess what is lost.
+//! Incomplete backups and interrupted restores recover all available data and report exactly what is lost.
 
 mod commands;
 
@@ -13,13 +13,13 @@ use ringmaster::trust::Identity;
 
 use ringmaster_harness::{Cluster, PASSWORD, Process, files_below, noise, trailer, until, write_secret};
 
-/// Where a file server has these bytes.
+/// The blob file with this content in a data directory.
 fn blob_of(dir: &Path, bytes: &[u8]) -> PathBuf {
     let of_file = |path: &PathBuf| fs::read(path).is_ok_and(|file| trailer::blob_in(&file) == Some(bytes));
     files_below(&dir.join("blobs")).into_iter().find(of_file).expect("it has a copy")
 }
 
-/// The command line as a person has it, without --json: what stands on standard output and on standard error.
+/// Runs the CLI without `--json`. Returns the exit code, standard output and standard error.
 async fn words(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
     command
@@ -36,7 +36,7 @@ async fn words(cluster: &Cluster, args: &[&str]) -> (Option<i32>, String, String
 async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
     let old = Cluster::set_up(quick(1, 2)).await;
     let bob = old.user("bob").await;
-    // Each is of a size of its own, by which its bytes are found: they are sent in no order that could be told before.
+    // Blobs are sent in an unpredictable order, so each file has a unique size that identifies its blob.
     let size = |at: usize| (1 << 20) + at;
     for at in 0..62 {
         write(&old, &format!("/{at}"), noise(at as u64, size(at))).await;
@@ -46,7 +46,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
     let dir = old.dir.path().join("backup");
     back_up(&old, &dir).await;
 
-    // The cluster is asked before anything is read.
+    // The restore checks the cluster before it reads the backup.
     let new = unused(1, 2).await;
     let config = text(&new.nodes[0].config).to_owned();
     let nowhere = "http://127.0.0.1:1";
@@ -73,7 +73,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
         .stdout(Stdio::null())
         .spawn()
         .expect("it starts");
-    // What was stored in one piece has a content with the number of its blob.
+    // The content id of a single-extent file equals its blob id.
     let name = |blob: &Path| blob.file_name().and_then(|name| name.to_str()).expect("a name").to_owned();
     let names: Vec<String> = blobs.iter().map(|blob| name(blob)).collect();
     let operator = new.member(Identity::Operator);
@@ -91,7 +91,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
     let status: Value = answer.expect("an answer").json().await.expect("JSON");
     assert_eq!(status["state"], "restoring", "it broke off: {status}");
 
-    // What has come is not needed any more; what has not is left out, with the grant on it.
+    // Blobs already restored are no longer needed. A file whose blob is missing is omitted, with its grant.
     let missing = ask().await;
     let path_of = |blob: &Path| format!("admin:/{} ", fs::metadata(blob).expect("it is there").len() - (1 << 20));
     let (lacking, come): (Vec<_>, Vec<_>) = blobs.iter().partition(|blob| missing.contains(&json!(name(blob))));
@@ -110,7 +110,7 @@ async fn a_restore_that_broke_off_needs_only_the_bytes_that_did_not_come() {
     assert_eq!((&restored.out["contents"], &restored.out["left_out"]), (&json!(61), &json!(1)), "{}", restored.out);
     assert_eq!(restored.out["left_out_files"][0]["path"], last_path.trim_end());
 
-    // Once more: it says that it was done, and what came.
+    // Another run reports that the restore is complete, and what it restored.
     let again = run("http://127.0.0.1:1", "none", &args).await;
     assert_eq!((again.code, &again.out["restored_before"]), (Some(0), &json!(true)), "{} {}", again.out, again.err);
     for count in ["contents", "entries", "users", "grants", "left_out"] {
@@ -152,7 +152,7 @@ async fn every_file_that_is_lost_is_counted_and_named() {
     assert_eq!(restored.out["left_out_files"].as_array().map(Vec::len), Some(105));
     assert!(restored.err.contains("skipped: admin:/docs/0 ") && restored.err.contains("… and 5 more"));
 
-    // The same of a running cluster. A backup that lacks files is kept, but not in place of one that lacks none.
+    // The same for a running cluster. An incomplete backup is kept, but never replaces a complete one.
     let dir = cluster.dir.path().join("another");
     back_up(&cluster, &dir).await;
     for at in 0..105 {
@@ -186,7 +186,7 @@ async fn every_file_that_is_lost_is_counted_and_named() {
     assert_eq!(verify(&dir).await.code, Some(0));
 }
 
-/// Gives a copy other bytes, in one chunk, and sums that fit them: what a file server cannot tell from what was written.
+/// Overwrites a copy with one chunk of other content and matching checksums, which a file server cannot detect.
 fn forge(data: &Path, bytes: &[u8]) {
     let record = *fs::read(data).expect("it is there").last_chunk::<{ trailer::RECORD }>().expect("a record");
     let (copy_id, entry) = (&record[28..44], crc32c::crc32c(bytes).to_be_bytes());
@@ -212,7 +212,7 @@ async fn one_file_of_other_bytes_keeps_no_other_out_of_a_backup() {
     assert_eq!((partly.code, &partly.out["missing_files"]), (Some(0), &json!(1)), "{} {}", partly.out, partly.err);
     assert_eq!(files_below(&dir.join("blobs")).len(), 2);
     assert!(files_below(&dir.join("tmp")).is_empty(), "wrong bytes are not kept");
-    // Removing it for good is the way out of it: an update would keep what is lost as an old version.
+    // Only permanent deletion resolves this: an update would keep the lost content as an old version.
     let gone = json!({"path": "/forged", "permanently": true});
     assert_eq!(cluster.post(&cluster.admin, 0, "/delete", &gone).await.0, 204);
     write(&cluster, "/forged", noise(5, 5_000)).await;
@@ -241,7 +241,7 @@ async fn an_interrupted_backup_lets_the_cluster_delete_again() {
     assert_eq!(cluster.post(&cluster.admin, 0, "/delete", &json!({"path": "/a", "permanently": true})).await.0, 204);
     until("the bytes are gone", async || cluster.blobs_on_disks().is_empty()).await;
 
-    // Whoever logs in with the variable set is told what commands go by.
+    // `login` warns that `RINGMASTER_TOKEN` takes precedence.
     let (code, _, told) = words(&cluster, &["login", "admin", "--password", PASSWORD]).await;
     assert!(code == Some(0) && told.contains("unset it"), "{told}");
     let (code, _, told) = words(&cluster, &["logout"]).await;

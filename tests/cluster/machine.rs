@@ -20,13 +20,12 @@ use tempfile::TempDir;
 use ringmaster_harness::{Cluster, DEADLINE};
 use ringmaster_testkit::skip::skip;
 
-/// A user at a machine, in a folder of theirs.
+/// A cluster and a temporary working directory for the CLI.
 struct Desk {
     cluster: Cluster,
     dir: TempDir,
 }
 
-/// What a command has ended in.
 struct Ended {
     code: Option<i32>,
     out: Vec<u8>,
@@ -76,11 +75,12 @@ impl Desk {
         self.at(name)
     }
 
-    /// A device of its own, so that the machine's is not at risk. Where none can be made it says so, and gives none.
+    /// Creates a private device node, so that those in `/dev` are not at risk. Skips the test and returns `None` if
+    /// that fails.
     fn device(&self, name: &str, minor: &str) -> Option<PathBuf> {
         let path = self.at(name);
         let made = ran(Command::new("mknod").args(["-m", "640"]).arg(&path).args(["c", "1", minor]));
-        // There are file systems on which a device is a name and no more.
+        // Some file systems allow creating device nodes but not opening them.
         let usable = made.and_then(|()| File::options().write(true).open(&path).map_err(|error| error.to_string()));
         usable.map_err(|why| skip("a device of its own (root)", &why)).ok().map(|_| path)
     }
@@ -134,14 +134,15 @@ impl Desk {
         finish(command).await
     }
 
-    /// The same where the folder `small` is a disk of its own of so many KiB. Where none can be made it says so, and gives none.
+    /// Like `sh`, with a tmpfs of `kibibytes` at `small`. Skips the test and returns `None` if it cannot be mounted.
     async fn on_a_small_disk(&self, kibibytes: u32, script: &str) -> Option<Ended> {
         fs::create_dir_all(self.at("small")).expect("made");
         let mount = format!("mount -t tmpfs -o size={kibibytes}k tmpfs small");
         self.among_own_mounts("a small disk (root, or namespaces of users)", &mount, script).await
     }
 
-    /// Runs a script that nobody else sees the mounts of, after `prepare`. Where that cannot be it says so, and gives none.
+    /// Runs `prepare` and then `script` in a private mount namespace. Skips the test and returns `None` if the setup
+    /// fails.
     async fn among_own_mounts(&self, what: &str, prepare: &str, script: &str) -> Option<Ended> {
         const UNMOUNTABLE: i32 = 99;
         let space = if is_root() { "-m" } else { "-rm" };
@@ -156,7 +157,7 @@ impl Desk {
         Some(ended)
     }
 
-    /// Nothing is left of what was on its way.
+    /// Asserts that no partial download or temporary file remains.
     #[track_caller]
     fn is_tidy(&self) {
         for folder in [self.dir.path().to_owned(), self.at("tmp")] {
@@ -169,7 +170,7 @@ impl Desk {
     }
 }
 
-/// Runs a command to its end. One that hangs is ended, and fails the test.
+/// Runs a command to completion. Kills it and panics if it hangs.
 async fn finish(mut command: Command) -> Ended {
     let child = command.spawn().expect("it starts");
     let id = child.id();
@@ -191,7 +192,7 @@ fn is_root() -> bool {
     fs::metadata("/proc/self").is_ok_and(|own| own.uid() == 0)
 }
 
-/// Whether somebody else can be played; says so where not.
+/// Whether the test runs as root and so can act as another user. Records a skipped test if not.
 fn root_or_skip() -> bool {
     if !is_root() {
         skip("somebody else's files (root)", "this is not root");
@@ -211,7 +212,7 @@ fn is_device(path: &Path) -> bool {
     fs::symlink_metadata(path).expect("there").file_type().is_char_device()
 }
 
-/// Bytes that nothing else has.
+/// Deterministic pseudorandom bytes.
 fn noise(length: usize) -> Vec<u8> {
     let mut state = 0x9e37_79b9_u32;
     let next = || {

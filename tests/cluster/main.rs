@@ -1,4 +1,4 @@
-//! Clusters of real processes, driven as users, operators and accidents would.
+//! Tests against clusters of real processes: user requests, administration and failures.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they measured")]
 

@@ -1,4 +1,4 @@
-//! HTTP as people expect it: other methods, and bodies that are coded for the way.
+//! Standard HTTP behaviour: unsupported methods, transfer codings and conditional requests.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ async fn a_method_that_a_call_does_not_take_is_told_which_it_does() {
     assert_eq!(answer.expect("an answer").status().as_u16(), 404);
 }
 
-/// Sends a head and a body as they stand, and reads until the other end closes.
+/// Sends a raw head and body, and reads until the server closes the connection.
 async fn raw(cluster: &Cluster, head: &str, body: &[u8]) -> String {
     let url: reqwest::Url = cluster.url(0).parse().expect("a url");
     let address = (url.host_str().expect("a host"), url.port().expect("a port"));
@@ -44,7 +44,7 @@ async fn raw(cluster: &Cluster, head: &str, body: &[u8]) -> String {
     );
     let _ = stream.write_all(&[head.as_bytes(), body].concat()).await;
     let mut answer = Vec::new();
-    // What is refused before it was read to its end may be answered, and then reset.
+    // A request that is rejected before it is fully read may get a response and then a reset.
     let _ = stream.read_to_end(&mut answer).await;
     String::from_utf8_lossy(&answer).into_owned()
 }
@@ -113,7 +113,7 @@ async fn conditions_on_changes_are_evaluated_or_refused() {
     assert_eq!((status, &answer["code"]), (412, &json!("version_conflict")));
 }
 
-/// Hyper answers what it cannot read by itself, and says nothing.
+/// By itself, hyper rejects unparsable requests without an explanation.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_cannot_be_read_is_told_what_to_mend() {
     let cluster = Cluster::start(1, 1).await;
@@ -151,7 +151,7 @@ async fn a_file_server_tells_which_methods_a_call_takes() {
     }
 }
 
-/// Sends all of a large body before it looks for an answer, as simple clients do.
+/// Sends a large body completely before reading the response, as simple clients do.
 async fn stubborn(cluster: &Cluster, call: &str, kind: &str, body: Vec<u8>) -> String {
     let url: reqwest::Url = cluster.url(0).parse().expect("a url");
     let address = (url.host_str().expect("a host"), url.port().expect("a port"));
@@ -221,7 +221,7 @@ async fn who_asks_is_asked_before_what_he_asks_is_judged() {
         let request = cluster.http.post(format!("{}{path}", cluster.url(0))).bearer_auth(token).body(body.to_owned());
         request.send().await.expect("an answer").status().as_u16()
     };
-    // Whatever takes a body; what strangers may call has its own rules, and of a link the url says who may.
+    // Covers all routes with a body, except public routes and links, whose URL is the credential.
     let strangers = ["/signup", "/login", "/oidc/login", "/link/{link}"];
     let takes = |(path, allow): &(&'static str, &'static str)| {
         allow.split(", ").any(|method| method == "POST") && !strangers.contains(path)
@@ -256,7 +256,7 @@ async fn no_answer_is_taken_for_a_page() {
     urls.push(format!("{}/blobs", cluster.servers[0].url));
     urls.push(format!("{}/nowhere", cluster.servers[0].metrics()));
     for url in urls {
-        // The servers' own port may have TLS that this client knows nothing of.
+        // This client may not trust the file server's certificate.
         let Ok(answer) = cluster.http.get(&url).bearer_auth("nonsense").send().await else {
             assert!(url.starts_with(&cluster.servers[0].url), "{url}");
             continue;

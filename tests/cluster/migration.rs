@@ -11,7 +11,7 @@ use ringmaster_harness::{Cluster, files_below, noise, trailer, until};
 const SMALL: usize = 60;
 const LARGE_BYTES: usize = 300_000;
 
-/// The files of all copies, in order. That with which the server tries its disk now and then is none.
+/// The sorted files of all copies, without the server's disk probe file.
 fn copies(blobs: &Path) -> Vec<PathBuf> {
     let mut files = files_below(blobs);
     files.retain(|file| !file.ends_with("probe"));
@@ -24,7 +24,7 @@ fn shards(blobs: &Path) -> BTreeSet<PathBuf> {
     copies(blobs).iter().filter_map(|file| Some(file.parent()?.parent()?.to_owned())).collect()
 }
 
-/// As format 1 had them: `blobs/ab/cd/`, sidecars, and no packs.
+/// Format 1 has `blobs/ab/cd/`, sidecars and no packs.
 fn make_old(data: &Path) {
     for file in copies(&data.join("blobs")) {
         let name = file.file_name().and_then(|name| name.to_str()).expect("an id");
@@ -40,12 +40,12 @@ fn make_old(data: &Path) {
     fs::rename(data.join("old"), data.join("blobs")).expect("moved");
 }
 
-/// There is one server, so whatever is read comes from what was migrated.
+/// With only one server, every read returns migrated data.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     let mut cluster = Cluster::set_up(brisk(1, 1).without_packs()).await;
     fill(&cluster, "f", SMALL).await;
-    // Small blobs may share a shard. Large ones fall anywhere.
+    // Small blobs may share a shard, while large ones are spread randomly.
     let (blobs, mut large) = (cluster.servers[0].data.join("blobs"), 0);
     while large == 0 || shards(&blobs).len() < 2 {
         let call = format!("/write?path=/large{large}");
@@ -58,7 +58,7 @@ async fn an_old_data_directory_is_migrated_however_often_that_is_cut_short() {
     server.change_identity("format", 1);
     server.set_environment("RINGMASTER__STORE__PACK_BELOW", "128KiB".to_owned());
 
-    // In the last shard a file stands where a directory is to be made.
+    // In the last shard, a file blocks the creation of a directory.
     let files = copies(&blobs);
     let obstacle = shards(&blobs).last().expect("there are two").join("7");
     fs::write(&obstacle, "").expect("written");

@@ -1,4 +1,4 @@
-//! What is stored is its owner's alone, whatever the umask, and so are the secrets that a process is given.
+//! Stored data and secret files must be private to their owner, regardless of the umask.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
@@ -23,7 +23,7 @@ async fn nobody_else_on_the_machine_reads_what_is_stored() {
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         assert_eq!(mode(&process.data), 0o700, "{}", process.data.display());
     }
-    // RocksDB makes its own as the umask says; the folder keeps others out.
+    // RocksDB creates its files according to the umask, so the folder's mode protects them.
     let stored = files_below(&cluster.servers[0].data);
     for file in stored.iter().filter(|file| file.parent().is_some_and(|dir| !dir.ends_with("packs/index"))) {
         assert_eq!(mode(file) & 0o077, 0, "{}", file.display());
@@ -33,7 +33,7 @@ async fn nobody_else_on_the_machine_reads_what_is_stored() {
         assert_eq!(mode(&file) & 0o077, 0, "{}", file.display());
     }
 
-    // What an earlier release has left open is closed by the next start.
+    // A restart tightens permissions left by an earlier release.
     cluster.kill_all();
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         open_up(&process.data, 0o755);
@@ -41,7 +41,7 @@ async fn nobody_else_on_the_machine_reads_what_is_stored() {
     cluster.start_all();
     cluster.wait_ready().await;
     cluster.wait_for_servers(1).await;
-    // The folder of the test is closed as well.
+    // The test's own folder is private too, so open it first.
     open_up(cluster.dir.path(), 0o755);
     for process in cluster.nodes.iter().chain(&cluster.servers) {
         assert_eq!(mode(&process.data), 0o700, "{}", process.data.display());
@@ -64,7 +64,7 @@ async fn a_secret_that_others_may_read_is_refused_with_the_command_that_mends_it
     let secret = cluster.dir.path().join("cluster.secret");
     for (process, verb) in [(&cluster.nodes[0], "directory"), (&cluster.servers[0], "fileserver")] {
         let text = fs::read_to_string(&process.config).expect("its configuration");
-        // Wherever a process is given the secret itself.
+        // Only processes that are configured with the secret.
         if !text.contains("secret_file") {
             continue;
         }

@@ -1,4 +1,4 @@
-//! What is told to those who watch a process, where, and to whom.
+//! The metrics listener: its contents and access control.
 
 use std::collections::BTreeSet;
 use std::fs::{self, Permissions};
@@ -56,11 +56,11 @@ async fn metrics_are_told_on_their_own_listener_and_on_no_other() {
     assert_eq!((status, text.as_str()), (StatusCode::OK, "ok\n"));
 }
 
-/// Told while there is something to tell: a certificate, a disk that refuses writes.
+/// Metrics that are exported only with a certificate or an unwritable disk.
 const AT_TIMES: [&str; 3] =
     ["ringmaster_fileserver_cannot_write", "ringmaster_tls_certificate_days", "ringmaster_tls_certificate_refused"];
 
-/// An alert on a name that nobody tells would never come, and one that asks for nothing helps nobody.
+/// An alert on a missing metric would never fire, and an alert that recommends no action is useless.
 #[tokio::test(flavor = "multi_thread")]
 async fn alerts_and_the_dashboard_go_by_what_is_told() {
     let cluster = Cluster::start(1, 1).await;
@@ -100,7 +100,7 @@ async fn who_has_no_token_reads_no_metrics_where_there_is_one() {
     write_secret(&token, METRICS_TOKEN);
     for process in cluster.nodes.iter_mut().chain(&mut cluster.servers) {
         process.set_environment("RINGMASTER__METRICS__TOKEN_FILE", token.display().to_string());
-        // Every address of this machine, the loopback ones among them.
+        // Listens on all addresses, including loopback.
         let port = process.ports.last().expect("a port").address().replace("127.0.0.1", "0.0.0.0");
         process.set_environment("RINGMASTER__METRICS__LISTEN", port);
     }

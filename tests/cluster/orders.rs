@@ -1,4 +1,5 @@
-//! An operator's order is answered at once: whether it can be done, and what holds it up. The status says so until it is.
+//! A maintenance command reports at once whether it can proceed and what blocks it. The status repeats this until the
+//! work is done.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +9,7 @@ use serde_json::{Value, json};
 use crate::repair::brisk;
 use ringmaster_harness::{Cluster, noise, until};
 
-/// What a command prints, and its exit code.
+/// Runs the CLI and returns its exit code and output.
 fn run(cluster: &Cluster, command: &[&str]) -> (Option<i32>, String) {
     let shown = Command::new(env!("CARGO_BIN_EXE_ringmaster"))
         .args(command)
@@ -57,7 +58,7 @@ async fn an_order_says_what_holds_it_up_and_the_status_does_until_it_is_done() {
     assert!(run(&cluster, &["policy", "show"]).1.contains("blocked: 2 file servers accept files"));
     assert!(run(&cluster, &["ring", "status"]).1.contains("blocked"));
 
-    // With one more server all of it can be done.
+    // One more server unblocks the work.
     cluster.servers[2].start();
     cluster.wait_for_servers(3).await;
     cluster.wait_whole(&cluster.admin, 3).await;
@@ -89,7 +90,8 @@ async fn a_drain_for_which_there_is_no_room_says_so() {
         let (status, stat) = cluster.put(&cluster.admin, 0, &call, noise(number, 25 << 20), &[]).await;
         assert_eq!(status, 201, "{stat}");
     }
-    // The other large server holds the same files and has room for less than half of them, the small one for none.
+    // The other large server holds the same files and has space for less than half of them. The small server has space
+    // for none.
     until("what holds it up is told", async || {
         let text = run(&cluster, &["ring", "drain", "1"]).1;
         assert!(text.contains("draining"), "{text}");

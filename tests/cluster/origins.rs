@@ -1,5 +1,5 @@
-//! Where requests come from, behind the proxies that `docs/operate/proxies.md` shows: one who guesses passwords through them
-//! uses up the budget of his own address and of no other.
+//! Client addresses behind the proxies in `docs/operate/proxies.md`: password guessing exhausts only the budget of the
+//! guesser's own address.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::proxies::{Proxy, caddy, documented, haproxy, nginx, start};
 use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, Setup, until};
 
-/// So many of one address, and no more.
+/// Failed logins allowed per address.
 const FAILURES: u32 = 3;
 
 fn client(from: [u8; 4]) -> reqwest::Client {
@@ -36,7 +36,7 @@ async fn cluster(trusted: &str) -> Cluster {
     Cluster::set_up(setup).await
 }
 
-/// Until the address is refused unseen, whatever it says of itself.
+/// Sends wrong passwords until the address is throttled, with a false address in each of `spoofed_headers`.
 async fn guess(client: &reqwest::Client, at: &str, lies: &[&str]) {
     let mut tries = 0;
     until("the budget is used up", async || {
@@ -76,7 +76,7 @@ async fn behind(language: &str, command: impl Fn(&Path, &str) -> Command) {
     let log = cluster.nodes[0].log_text();
     assert!(log.contains("from=127.0.0.5"), "{log}");
     assert!(!log.contains("from=198.51.100."), "nobody is believed to be who he says");
-    // Not by the proxy: what it says is worth nothing.
+    // Forwarding headers are ignored on requests that bypass the proxy.
     guess(&client([127, 0, 0, 8]), cluster.url(0), &["X-Forwarded-For", "X-Real-Ip"]).await;
     guess(&client([127, 0, 0, 9]), cluster.url(0), &["X-Forwarded-For"]).await;
     assert_eq!(login(&client([127, 0, 0, 10]), cluster.url(0), "admin", PASSWORD, &[]).await, 200);

@@ -1,4 +1,4 @@
-//! What browsers rely on: the page and its parts, who may call whom, and urls that need no login token.
+//! Browser support: the web page and its assets, CORS, and download tickets.
 
 use std::fs;
 use std::process::Command;
@@ -51,7 +51,7 @@ async fn pages_of_members_may_call_every_node_and_no_others() {
         assert!(
             asked.headers()["access-control-allow-headers"].to_str().is_ok_and(|text| text.contains("authorization"))
         );
-        // What is refused has to be read as well.
+        // Error responses need CORS headers too.
         for (path, status) in [("/usage", 200), ("/stat?path=/none", 404)] {
             let answer = call(Method::GET, path, origin).await;
             assert_eq!(answer.status().as_u16(), status);
@@ -67,7 +67,7 @@ async fn pages_of_members_may_call_every_node_and_no_others() {
     }
 }
 
-/// Path and query that read the file without a token.
+/// Creates a ticket and returns the path and query that read the file without a token.
 async fn ticket(cluster: &Cluster, user: &User, asked: serde_json::Value) -> String {
     let (status, said) = cluster.post(user, 0, "/ticket", &asked).await;
     assert_eq!(status, 200, "{said}");
@@ -122,7 +122,7 @@ async fn a_folder_is_had_as_one_archive() {
         let archive = here.path().join("archive.zip");
         fs::write(&archive, answer.bytes().await.expect("all of it")).expect("written");
         let unpacked = here.path().join(format!("at {node}"));
-        // It compares the checksums.
+        // Python verifies the archive's checksums.
         let mut python = Command::new("python3");
         python.args(["-m", "zipfile", "-e"]).args([&archive, &unpacked]);
         assert!(python.status().expect("it is there").success());

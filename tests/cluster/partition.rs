@@ -1,4 +1,4 @@
-//! A file server that the leader alone, or that only the leader can reach.
+//! Partitions between a file server and either the leader or the followers.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::detection::quick;
 use ringmaster_harness::islands::Islands;
 use ringmaster_harness::{Cluster, noise, until};
 
-/// What a node's `/ring` says of the first file server.
+/// The state of the first file server in a node's `/ring`.
 async fn state(cluster: &Cluster, node: usize) -> Value {
     let ring = cluster.get(node, "/ring").await.1;
     let url = cluster.servers[0].url.as_str();
@@ -39,7 +39,7 @@ async fn crown_the_first(cluster: &mut Cluster) {
 async fn a_server_that_the_leader_alone_cannot_reach_is_not_declared_down() {
     let Some(islands) = Islands::rise(2) else { return };
     islands.part(&[0], &[1]);
-    // A busy machine may hold up everybody's heartbeats for a second.
+    // A busy machine may delay all heartbeats by a second.
     let mut cluster = Cluster::prepare(&quick(3, 3).with("RINGMASTER__DETECTION__DEAD_AFTER", "3s"));
     islands.settle(&mut cluster, &[("directory-1", 0), ("fileserver-1", 1)]);
     cluster.start_all();
@@ -48,7 +48,7 @@ async fn a_server_that_the_leader_alone_cannot_reach_is_not_declared_down() {
     crown_the_first(&mut cluster).await;
     until("the leader suspects it", async || state(&cluster, 0).await == "suspect").await;
     until("the others were asked", async || cluster.nodes[0].log_text().contains("file server: it stays")).await;
-    // As long as several verdicts take.
+    // Several times `detection.dead_after`.
     let end = std::time::Instant::now() + Duration::from_secs(12);
     while std::time::Instant::now() < end {
         for node in 0..3 {
@@ -56,7 +56,7 @@ async fn a_server_that_the_leader_alone_cannot_reach_is_not_declared_down() {
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    // Now it is really dead, and all agree.
+    // When the server really dies, all nodes agree.
     cluster.servers[0].kill();
     for node in 0..3 {
         until("it is down", async || state(&cluster, node).await == "down").await;
@@ -77,7 +77,7 @@ async fn a_server_that_only_the_leader_reaches_serves_on() {
     for node in [1, 2] {
         until("the followers do not", async || state(&cluster, node).await == "suspect").await;
     }
-    // Through all nodes, in both ways of writing: no wrong answer, and two copies of everything.
+    // Writes through all nodes in both routing modes must get correct responses and two copies.
     for number in 0..30_u64 {
         let node = number as usize % 3;
         let bytes = noise(number, 50_000);

@@ -1,5 +1,5 @@
-//! Uploads in parts: sent by several clients at several nodes, put together whatever happens meanwhile.
-//! `RINGMASTER_TEST_PARTS` says how many parts the large one has.
+//! Multipart uploads from several clients and nodes, and their completion under failures. `RINGMASTER_TEST_PARTS` sets
+//! the number of parts in the largest test.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +14,7 @@ use crate::large::from_environment;
 use crate::upheaval::expect_clean;
 use ringmaster_harness::{Cluster, User, noise, sha256, until, within};
 
-/// Parts may be as small as this, so that ten thousand of them are no 50 GB.
+/// Lowers the minimum part size, so that 10,000 parts do not need 50 GB.
 async fn small_parts(cluster: &Cluster) {
     let policy = json!({"part_min_bytes": 1});
     assert_eq!(cluster.insist(&cluster.admin, 0, "/admin/policy", &policy).await.0, 200);
@@ -33,7 +33,7 @@ async fn begin(cluster: &Cluster, node: usize, path: &str) -> String {
     begun["upload_id"].as_str().expect("an id").to_owned()
 }
 
-/// Sends a part, and answers with how a list names it.
+/// Uploads a part and returns its entry for the completion list.
 async fn put(cluster: &Cluster, node: usize, id: &str, part: u32, bytes: &[u8]) -> Value {
     let call = format!("/uploads/parts/{id}?part={part}");
     let (status, stored) = cluster.insist_put(&cluster.admin, node, &call, bytes).await;
@@ -58,16 +58,17 @@ async fn delete(cluster: &Cluster, path: &str) {
     assert_eq!(status, 204, "{answer}");
 }
 
-/// The disks hold nothing, the counts say so, and the rows of a node that was stopped fit together.
+/// Asserts that the disks are empty, the usage is zero, and the index of a stopped node is consistent.
 async fn nothing_is_left(mut cluster: Cluster) {
-    // Ten thousand copies go in batches.
+    // Deleting 10,000 copies takes many batches.
     within(Duration::from_secs(300), "no byte is left on any disk", async || cluster.blobs_on_disks().is_empty()).await;
     let usage = cluster.get(0, "/usage").await.1;
     assert_eq!((&usage["bytes"], &usage["files"]), (&json!(0), &json!(0)), "{usage}");
     expect_clean(&mut cluster).await;
 }
 
-/// Sizes differ, some parts are sent twice, and none in order. `RINGMASTER_TEST_PARTS=10000` is the full number.
+/// Parts vary in size, arrive out of order and are sometimes sent twice. `RINGMASTER_TEST_PARTS=10000` is the full
+/// number.
 #[tokio::test(flavor = "multi_thread")]
 async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
     let count = from_environment("RINGMASTER_TEST_PARTS", 600) as u32;
@@ -86,7 +87,7 @@ async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
                 let (cluster, id) = (cluster.clone(), id.clone());
                 async move {
                     if number.is_multiple_of(50) {
-                        // What is replaced goes.
+                        // A replaced part must be deleted.
                         put(&cluster, sender, &id, number, &noise(u64::from(number) + 1, 77)).await;
                     }
                     put(&cluster, sender, &id, number, &bytes_of(number)).await
@@ -104,7 +105,7 @@ async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
     assert_eq!((&listed["upload"]["parts"], &listed["upload"]["completing"]), (&json!(count), &json!(false)));
     assert_eq!(listed["parts"].as_array().map(Vec::len), Some(1000.min(count as usize)));
 
-    // Every tenth is left out. The leader goes as soon as pieces are being made of parts.
+    // Every tenth part is omitted. The leader is killed as soon as assembly begins.
     parts.retain(|part| part["part"].as_u64().expect("a number") % 10 != 0);
     let wanted: Vec<u8> = (1..=count).filter(|number| number % 10 != 0).flat_map(bytes_of).collect();
     let body = list(&parts);
@@ -134,7 +135,7 @@ async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
         let read = cluster.read(&cluster.admin, node, "/large").await.expect("it is there");
         assert!(read == wanted, "{} of {} bytes, and they are the parts'", read.len(), wanted.len());
     }
-    // Whoever completes again hears the same, also when the file has become another.
+    // A repeated completion gets the same response, even after the file has changed.
     assert_eq!(cluster.put(&cluster.admin, 0, "/update?path=/large", "short", &[]).await.0, 200);
     let again = cluster.insist(&cluster.admin, leader, &complete(&id), &body).await;
     for field in ["file_id", "version", "size", "path", "modified_at"] {
@@ -146,7 +147,7 @@ async fn parts_by_the_hundred_become_one_file_though_the_leader_dies() {
     nothing_is_left(cluster).await;
 }
 
-/// Parts of one extent and of several; each border of a piece and of an extent is read over.
+/// Uses parts of one and several extents, and reads across every part and extent boundary.
 #[tokio::test(flavor = "multi_thread")]
 async fn ranges_copies_and_versions_are_right_at_every_border() {
     const EXTENT: usize = crate::extents::EXTENT;
@@ -158,7 +159,7 @@ async fn ranges_copies_and_versions_are_right_at_every_border() {
     for (at, (number, size)) in sizes.into_iter().enumerate() {
         parts.push(put(&cluster, at % 3, &id, number, &noise(u64::from(number), size)).await);
     }
-    // A large one is replaced by a small one, and a small one by a large one.
+    // A large part is replaced by a small one, and vice versa.
     parts.retain(|part| part["part"] != json!(4) && part["part"] != json!(7));
     parts.push(put(&cluster, 1, &id, 4, &noise(44, EXTENT + 64)).await);
     parts.push(put(&cluster, 2, &id, 7, &noise(77, 9)).await);
@@ -194,7 +195,8 @@ async fn ranges_copies_and_versions_are_right_at_every_border() {
         }
     }
     assert_eq!(range(0, 1, wanted.len() - 1).await, wanted[1..wanted.len() - 1]);
-    // A copy moves no byte; an old version and the trash keep all. What was replaced has to be gone first.
+    // A copy stores no new data, and an old version and the trash retain all of it. The replaced parts must be erased
+    // first.
     let stored = 2 * borders.len();
     until("only the file's extents are left", async || cluster.blobs_on_disks().len() == stored).await;
     assert_eq!(cluster.post(admin, 1, "/copy", &json!({"path": "/a", "to": "/copy"})).await.0, 201);
@@ -209,7 +211,7 @@ async fn ranges_copies_and_versions_are_right_at_every_border() {
     nothing_is_left(cluster).await;
 }
 
-/// Two clients complete one upload at two nodes; one gives up what another completes.
+/// Races two completions at different nodes, and a completion against an abort.
 #[tokio::test(flavor = "multi_thread")]
 async fn of_two_who_end_an_upload_at_once_one_decides() {
     let cluster = set_up(3, 2).await;
@@ -219,7 +221,7 @@ async fn of_two_who_end_an_upload_at_once_one_decides() {
         let id = begin(&cluster, 0, &path).await;
         let mut parts = Vec::new();
         for number in 1..=300 {
-            // Most have the bytes of another: what counts is their number.
+            // Sparse part numbers, all with the same content.
             if number % 60 == 0 || number <= 3 {
                 parts.push(put(&cluster, number as usize % 3, &id, number, &noise(turn, 50)).await);
             }
@@ -263,7 +265,7 @@ async fn of_two_who_end_an_upload_at_once_one_decides() {
     nothing_is_left(cluster).await;
 }
 
-/// Each bad input is told what to do, and costs nothing.
+/// Each bad input gets an actionable error and does no harm.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_wrong_with_parts_is_said() {
     let cluster = Cluster::set_up(quick(3, 2)).await;
@@ -320,14 +322,14 @@ async fn what_is_wrong_with_parts_is_said() {
     refused(ask(&bob, json!([last])).await, 404, "not_found", "start a new upload");
     let unknown = cluster.post(admin, 0, &call, &json!({"parts": [last], "etag": 1})).await;
     assert_eq!(unknown.0, 400, "{}", unknown.1);
-    // An upload in parts is none of the others.
+    // The routes for resumable uploads reject a multipart upload.
     let finish = cluster.post(admin, 0, "/uploads/finish", &json!({"upload_id": id})).await;
     refused(finish, 400, "invalid_request", "this is a multipart upload");
     let listed = cluster.get(1, "/uploads").await.1;
     assert_eq!((&listed["uploads"][0]["parts"], &listed["uploads"][0]["path"]), (&json!(2), &json!("/a")), "{listed}");
     let shown = cli(&cluster, &["uploads"]).await;
     assert_eq!((shown.code, &shown.out["uploads"][0]["upload_id"]), (Some(0), &json!(id)));
-    // A name that is taken when it is completed: nobody is bound, and it becomes another file.
+    // If the name is taken at completion, the upload stays open and can complete under another name.
     assert_eq!(cluster.put(admin, 0, "/write?path=/a", "other", &[]).await.0, 201);
     refused(ask(admin, json!([last])).await, 409, "already_exists", "");
     let elsewhere = json!({"parts": [last], "path": "/b"});
@@ -337,7 +339,7 @@ async fn what_is_wrong_with_parts_is_said() {
     refused(ask(admin, json!([small])).await, 409, "already_exists", "a different list");
     assert_eq!(ask(admin, json!([last])).await.1["path"], json!("/b"), "the same list hears the same");
 
-    // Under one key it is one upload; the command line shows and ends it.
+    // One idempotency key creates one upload, which the CLI lists and aborts.
     let begin = json!({"path": "/c", "content_type": "text/plain"});
     let key = [("Idempotency-Key", "parts")];
     let keyed = async || {
@@ -356,7 +358,7 @@ async fn what_is_wrong_with_parts_is_said() {
     nothing_is_left(cluster).await;
 }
 
-/// A server that dies between the first part and the last costs nothing, and a backup has the whole.
+/// A server failure between the first and last part loses nothing, and a backup contains the complete file.
 #[tokio::test(flavor = "multi_thread")]
 async fn pieces_survive_a_server_and_come_back_from_a_backup() {
     let mut old = Cluster::set_up(quick(3, 3).with_short_grace_periods()).await;
@@ -385,7 +387,7 @@ async fn pieces_survive_a_server_and_come_back_from_a_backup() {
         })
     })
     .await;
-    // Under way when the backup is made: it is not in it.
+    // An unfinished upload is not backed up.
     let open = begin(&old, 0, "/open").await;
     put(&old, 1, &open, 1, b"abc").await;
     let dir = old.dir.path().join("backup");

@@ -1,4 +1,4 @@
-//! Where files go, checked on the disks and not only in the index.
+//! Placement of copies, checked on the disks as well as in the index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::repair::{admin_post, brisk, fill};
 use ringmaster_harness::{Cluster, Process, noise, until};
 
-/// Two rooms, as the operators have said: a file outlives either.
+/// With two configured zones, a file survives the loss of either.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_has_copies_in_two_zones_and_outlives_one() {
     let mut cluster = Cluster::prepare(&brisk(3, 4));
@@ -39,7 +39,7 @@ async fn a_file_has_copies_in_two_zones_and_outlives_one() {
     }
 }
 
-/// The ring has another order then. Backups that followed it would be most of all bytes.
+/// A join reorders the ring. Moving the backup copies to match would move most of the data.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_joins_moves_no_backup_but_to_another_zone() {
     let mut cluster = Cluster::prepare(&brisk(1, 5));
@@ -58,7 +58,7 @@ async fn a_server_that_joins_moves_no_backup_but_to_another_zone() {
         cluster.servers[joining.clone()].iter_mut().for_each(Process::start);
         cluster.wait_for_servers(joining.end).await;
         let positions = cluster.positions().await;
-        // A walk passes by a server that it has not heard of yet.
+        // A rebalancing scan skips servers that it does not know yet.
         until("the new ones have files, and each file is in both zones", async || {
             admin_post(&cluster, "/admin/rebalance", json!({})).await;
             let sweeps = async || cluster.get(0, "/replication").await.1["sweeps"].as_array().cloned().expect("a list");
@@ -115,7 +115,7 @@ async fn concurrent_writers_spread_evenly_and_every_file_has_two_copies() {
         let at = order.iter().position(|other| *other == id).expect("it is in the ring");
         order[(at + 1) % order.len()]
     };
-    // What stands on the disks, by content: every file has bytes of its own.
+    // Identifies the copies on disk by content, which is unique per file.
     let position: BTreeMap<String, u64> = servers
         .iter()
         .map(|server| (server["url"].as_str().expect("a url").to_owned(), server["server_id"].as_u64().expect("an id")))

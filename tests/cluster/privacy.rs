@@ -1,4 +1,4 @@
-//! Two users never see each other's files but through a grant.
+//! Users can see each other's files only through a grant.
 
 use serde_json::json;
 
@@ -12,7 +12,7 @@ async fn a_grant_is_the_only_door() {
     assert_eq!(status, 201, "{stat}");
     let id = stat["file_id"].as_u64().expect("an id");
 
-    // Every way in is shut, on every node, and looks as if there were nothing.
+    // Every route on every node responds as if the file did not exist.
     for node in 0..3 {
         for name in [format!("file_id={id}"), "owner=anna&path=/diary/monday".to_owned()] {
             for call in ["read", "stat"] {
@@ -38,7 +38,7 @@ async fn a_grant_is_the_only_door() {
     let (status, answer) = cluster.put(&bert, 1, "/write?owner=anna&path=/diary/forged", "x", &[]).await;
     assert!(status == 404 || status == 403, "{status} {answer}");
 
-    // A read grant reads, and does nothing else.
+    // A read grant allows only reading.
     let grant = json!({"path": "/diary/monday", "username": "bert", "permission": "read"});
     let (status, answer) = cluster.post(&anna, 1, "/share", &grant).await;
     let granted = json!({"file_id": id, "username": "bert", "group": false, "permission": "read"});
@@ -61,7 +61,7 @@ async fn a_grant_is_the_only_door() {
     }
     assert_eq!(cluster.read(&anna, 0, "/diary/monday").await, Ok(b"dear diary".to_vec()));
 
-    // A write grant updates; only the owner shares on and removes what was shared.
+    // A write grant allows updates. Only the owner may share or delete the shared item.
     let grant = json!({"file_id": id, "username": "bert", "permission": "write"});
     assert_eq!(cluster.post(&anna, 2, "/share", &grant).await.0, 200);
     let (status, answer) = cluster.put(&bert, 0, "/update?owner=anna&path=/diary/monday", "by bert", &[]).await;
@@ -72,7 +72,7 @@ async fn a_grant_is_the_only_door() {
     );
     assert_eq!(cluster.post(&bert, 0, "/delete", &json!({"file_id": id})).await.0, 403);
 
-    // The door shuts again, at once and everywhere.
+    // Revocation takes effect at once on every node.
     assert_eq!(cluster.post(&anna, 1, "/unshare", &json!({"file_id": id, "username": "bert"})).await.0, 204);
     for node in 0..3 {
         assert_eq!(cluster.get_as(&bert, node, &format!("/stat?file_id={id}")).await.0, 404);

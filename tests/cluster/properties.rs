@@ -1,4 +1,4 @@
-//! What users say of files and directories by names of their own, through every node and on the command line.
+//! User-defined properties of files and directories, through every node and the CLI.
 
 use serde_json::{Value, json};
 
@@ -11,7 +11,7 @@ fn set(path: &str, pairs: &[(&str, &str)], remove: &[&str]) -> Value {
     json!({"path": path, "set": set, "remove": remove})
 }
 
-/// What an entry has, as pairs.
+/// An entry's properties as name and value pairs.
 async fn of(cluster: &Cluster, user: &User, node: usize, file: &str) -> Vec<(String, String)> {
     let (status, found) = cluster.get_as(user, node, &format!("/properties?{file}")).await;
     assert_eq!(status, 200, "{found}");
@@ -68,7 +68,7 @@ async fn they_are_set_at_one_node_and_read_at_the_next() {
         }
         assert_eq!(of(&cluster, admin, other, "path=/d/a").await, expected);
 
-        // Under a condition, and while it is locked.
+        // With a precondition, and while the file is locked.
         let conditional = async |etag: &str| {
             let request = cluster.http.post(format!("{}/properties", cluster.url(node))).bearer_auth(&admin.token);
             let body = set("/d/a", &[("by etag", &round)], &[]);
@@ -127,7 +127,7 @@ async fn they_follow_their_entry_and_end_with_it_whoever_leads() {
         }
     }
 
-    // A cluster that is made from a backup of it has them, also in the trash.
+    // A restore preserves properties, including those of trashed entries.
     assert_eq!(cluster.insist(&admin, 0, "/delete", &json!({"path": "/copy"})).await.0, 204);
     let dir = cluster.dir.path().join("backup");
     back_up(&cluster, &dir).await;
@@ -159,7 +159,7 @@ async fn the_command_line_sets_lists_and_copies_them() {
     assert!(out(&cluster, &["prop", "get", "/none"], 1).contains("/none: "));
     assert!(out(&cluster, &["prop", "set", "/d", "large", &"x".repeat(70_000)], 1).contains("64 KiB"));
     out(&cluster, &["prop", "rm", "/d"], 2);
-    // A tree is copied with those of its directories; what is there keeps its own.
+    // A recursive copy includes directory properties. Existing directories keep their own.
     for there in ["/place/d", "/place/d/e"] {
         assert_eq!(cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": there})).await.0, 201);
     }
@@ -178,7 +178,7 @@ async fn the_command_line_sets_lists_and_copies_them() {
     assert_eq!(out(&cluster, &["prop", "set", "/d/e/a", "a", "1", "--lock-token", &token], 0), "");
 }
 
-/// What is left out with damaged bytes is not waited for.
+/// The restore must not wait for the properties of files that it omits as damaged.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_backup_is_restored_without_those_of_what_is_left_out() {
     let old = Cluster::set_up(quick(1, 2)).await;

@@ -1,4 +1,4 @@
-//! Proxies in front of the nodes, with the very blocks that `docs/operate/proxies.md` shows.
+//! Reverse proxies, configured exactly as in `docs/operate/proxies.md`.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -10,10 +10,10 @@ use serde_json::json;
 use ringmaster_harness::{Cluster, DEADLINE, Port, noise, sha256, until};
 
 const PAGE: &str = include_str!("../../docs/operate/proxies.md");
-/// nginx takes no more than 1 MiB with its default settings.
+/// nginx accepts at most 1 MiB by default.
 const SMALL: [usize; 3] = [0, 70_000, 1_000_000];
 const LARGE: [usize; 4] = [0, 70_000, 1_500_000, 9_000_000];
-/// So that each kind of upload meets each of the three nodes, wherever the turn is.
+/// With round-robin balancing, each kind of upload reaches each of the three nodes.
 const TURNS: usize = 3;
 const NGINX: [&str; 2] = ["nginx", "/usr/sbin/nginx"];
 const HAPROXY: [&str; 2] = ["haproxy", "/usr/sbin/haproxy"];
@@ -42,7 +42,7 @@ async fn haproxy_as_documented() {
 
 pub(crate) fn caddy(dir: &Path, block: &str) -> Command {
     let file = dir.join("Caddyfile");
-    // Its port for orders would be the same for all tests.
+    // Caddy's admin port would conflict between tests.
     fs::write(&file, format!("{{\n    admin off\n}}\n{block}")).expect("written");
     let mut caddy = Command::new("caddy");
     caddy.args(["run", "--adapter", "caddyfile", "--config"]).arg(file).env("HOME", dir);
@@ -59,7 +59,7 @@ pub(crate) fn haproxy(dir: &Path, block: &str) -> Command {
 
 pub(crate) fn nginx(dir: &Path, block: &str) -> Command {
     let file = dir.join("nginx.conf");
-    // As Debian has it, but in a directory of its own, which another user could not enter.
+    // Debian's defaults, but in a private directory that workers of another user could not enter.
     let user = if nix_is_root() { "user root;" } else { "" };
     let text = format!(
         "{user} daemon off; pid {0}/nginx.pid; error_log stderr; events {{}}
@@ -78,12 +78,12 @@ fn nix_is_root() -> bool {
     Command::new("id").arg("-u").output().is_ok_and(|id| id.stdout == b"0\n")
 }
 
-/// Root's programs are not on everybody's path.
+/// Prefers the absolute path, because `/usr/sbin` is not in every user's `PATH`.
 fn installed([plain, whole]: [&'static str; 2]) -> &'static str {
     if Path::new(whole).exists() { whole } else { plain }
 }
 
-/// The block of that language in the documentation.
+/// The first code block in `language` in the documentation.
 pub(crate) fn documented(language: &str) -> &'static str {
     let (_, block) = PAGE.split_once(&format!("```{language}\n")).expect("docs/operate/proxies.md has the block");
     block.split_once("\n```").expect("the block ends").0
@@ -97,7 +97,7 @@ pub(crate) struct Proxy {
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        // In order, so that workers go with it.
+        // SIGTERM, so that the proxy also stops its workers.
         drop(Command::new("kill").arg(self.child.id().to_string()).status());
         drop(self.child.wait());
     }
@@ -146,7 +146,7 @@ async fn signed_s3_requests_pass_through_one_address() {
     }
 }
 
-/// Connections for S3 are passed on to all nodes, as documented.
+/// Starts HAProxy in front of all nodes' S3 ports, as documented.
 pub(crate) async fn start_for_s3(cluster: &Cluster) -> Proxy {
     let (_, block) = PAGE.split_once("```haproxy\nlisten s3\n").expect("docs/operate/proxies.md has the block");
     let block = block.split_once("\n```").expect("the block ends").0;
@@ -232,7 +232,7 @@ async fn behind(block: &str, command: impl Fn(&Path, &str) -> Command, sizes: &[
     }
 }
 
-/// Status, redirects and answer of an upload with curl, which follows redirects.
+/// Uploads with curl, following redirects. Returns the status, the number of redirects and the response body.
 fn upload(cluster: &Cluster, proxy: &Proxy, path: &str, file: &str, arguments: &[&str]) -> String {
     let bearer = format!("Authorization: Bearer {}", cluster.admin.token);
     let output = Command::new("curl")

@@ -1,5 +1,5 @@
-//! `docs/use/http-api.md` and `docs/openapi.json` at a real cluster: the examples work as they are written, and who may make a
-//! call, and how it is answered, is as the document says. `tests/docs/api_reference` compares them with the source.
+//! Checks `docs/use/http-api.md` and `docs/openapi.json` against a real cluster: examples, access rules and responses.
+//! `tests/docs/api_reference` compares them with the source.
 
 use std::path::Path;
 use std::process::Command;
@@ -43,7 +43,7 @@ async fn the_examples_of_the_page_work_as_they_are_written() {
     assert_eq!(cluster.read(&cluster.admin, 0, "/notes/a.txt").await, Ok(b"second\n".to_vec()));
 }
 
-/// One operation of the document.
+/// An operation in the OpenAPI document.
 struct Operation {
     method: reqwest::Method,
     path: String,
@@ -63,19 +63,19 @@ fn operations(document: &Value) -> Vec<Operation> {
     each.collect()
 }
 
-/// Who sends an operation.
+/// The credentials with which an operation is sent.
 #[derive(Clone, Copy)]
 enum Caller<'a> {
     Nobody,
     User(&'a str),
-    /// With the halves of an access key.
+    /// An access key and its secret.
     Program(&'a str, &'a str),
     Member(Identity),
 }
 
 impl Operation {
-    /// Sends it with the example of its body and with what its query must have, and looks whether the answer is one
-    /// that the document tells.
+    /// Sends the operation with its example body and required parameters, and asserts that the response status is
+    /// documented.
     async fn send(&self, cluster: &Cluster, caller: Caller<'_>) -> u16 {
         let parameters = self.told["parameters"].as_array().cloned().unwrap_or_default();
         let mut query = Vec::new();
@@ -117,7 +117,7 @@ impl Operation {
         status
     }
 
-    /// At the other port.
+    /// Whether the operation is served at the member port.
     fn is_for_members(&self) -> bool {
         self.told.get("servers").is_some()
     }
@@ -169,7 +169,7 @@ async fn who_may_call_and_how_it_is_answered_is_as_the_document_says() {
     }
     assert!(for_programs.is_empty(), "the document says otherwise:\n{}", for_programs.join("\n"));
 
-    // A method that the document does not have is refused, with those that it has.
+    // An undocumented method is rejected with a list of the documented ones.
     for path in document["paths"].as_object().expect("paths").keys() {
         let members = operations.iter().any(|operation| operation.path == *path && operation.is_for_members());
         let (client, base) = match members {

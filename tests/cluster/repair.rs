@@ -1,4 +1,4 @@
-//! Files whose servers die get their copies back, and what servers bring back is taken in.
+//! Repair replaces the copies of dead servers, and reuses those of returning servers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::large::from_environment;
 use ringmaster_harness::{Cluster, Setup, User, noise, sha256, until};
 
-/// Detection, rounds and garbage in seconds rather than minutes.
+/// A setup in which failure detection, repair rounds and garbage collection take seconds instead of minutes.
 pub(crate) fn brisk(nodes: usize, servers: usize) -> Setup {
     Setup::new(nodes, servers)
         .with("RINGMASTER__DETECTION__HEARTBEAT", "200ms")
@@ -20,7 +20,7 @@ pub(crate) fn brisk(nodes: usize, servers: usize) -> Setup {
         .with("RINGMASTER__GARBAGE__INVENTORY", "4s")
 }
 
-/// Files of about 20 kB under `/NAMEn`.
+/// Writes files of about 20 kB at `/{name}0`, `/{name}1` and so on.
 pub(crate) async fn fill(cluster: &Cluster, name: &str, files: usize) {
     for number in 0..files {
         let bytes = noise(number as u64, 20_000 + number);
@@ -62,14 +62,14 @@ async fn after_any_single_death_everything_has_two_copies_again() {
     cluster.wait_no_orphans(&cluster.admin).await;
 }
 
-/// What the machine still holds when it returns counts as it is, however long it was away.
+/// This holds regardless of how long the server was away.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_returning_server_holds_counts_without_being_copied_or_read() {
     let mut cluster = Cluster::set_up(brisk(1, 2).without_grace_periods()).await;
     fill(&cluster, "f", 30).await;
     cluster.servers[0].kill();
     cluster.wait_state(0, "down").await;
-    // Nobody else could take copies, so all of the files wait for this server.
+    // No other server can take copies, so all files wait for this one.
     let waiting = cluster.get(0, "/replication").await.1;
     assert_eq!(waiting["pending"], 30, "{waiting}");
     assert_eq!(waiting["servers_down"], 1, "{waiting}");
@@ -110,7 +110,7 @@ async fn file_servers_whose_restart_is_announced_come_back_as_they_were() {
         assert_eq!(total(&cluster, count).await, 0, "{count}");
     }
     assert_eq!(cluster.blobs_on_disks(), disks, "no byte was moved");
-    // Whoever is awaited and does not come is a dead one in the end.
+    // A server that does not return from its restart is eventually treated as dead.
     let server_id = cluster.ring_row(0).await["server_id"].clone();
     admin_post(&cluster, "/admin/restart", json!({"server_id": server_id, "within_ms": 3_000})).await;
     cluster.servers[0].kill();
@@ -162,7 +162,7 @@ async fn two_neighbours_die_and_their_files_wait_for_them() {
     assert_eq!(cluster.listed(&cluster.admin).await.len(), 40, "all are listed");
     let risk = cluster.get(0, "/replication").await.1;
     assert_eq!(risk["at_risk"][0]["copies"], 0, "{risk}");
-    // The others are made whole by those who are left.
+    // The surviving servers repair the other files.
     until("all that can be mended is", async || {
         let listed = cluster.listed(&cluster.admin).await;
         let lost = |path: &str| both.iter().any(|file| file.path == path);
@@ -178,8 +178,7 @@ async fn two_neighbours_die_and_their_files_wait_for_them() {
     cluster.wait_no_orphans(&cluster.admin).await;
 }
 
-/// Updates and repairs of the same files, all the time: what counts in the end is the newest version, twice.
-/// `RINGMASTER_TEST_UPDATES=1000` for a thousand.
+/// Each file must end with two copies of its newest version. `RINGMASTER_TEST_UPDATES=1000` runs a thousand updates.
 #[tokio::test(flavor = "multi_thread")]
 async fn updates_race_with_repairs_of_the_same_files() {
     const FILES: u64 = 10;
@@ -252,10 +251,10 @@ async fn the_number_of_copies_is_changed_on_a_running_cluster() {
         cluster.wait_no_orphans(&cluster.admin).await;
         expect_files(&cluster, "f", 30).await;
     }
-    // More than there are servers for: each file has what there can be, and gets the fifth copy when a fifth server joins.
+    // One copy on each of the four servers.
     admin_post(&cluster, "/admin/policy", json!({"copies": 4})).await;
     cluster.wait_whole(&cluster.admin, 4).await;
-    // A lowering during a death: nothing that is left is taken away before it is safe.
+    // Lowering the count during a failure removes no surviving copy before that is safe.
     cluster.servers[2].kill();
     admin_post(&cluster, "/admin/policy", json!({"copies": 2})).await;
     cluster.wait_state(2, "down").await;
@@ -272,7 +271,7 @@ async fn a_server_is_drained_and_removed_and_a_new_one_takes_its_share() {
     cluster.servers[3].kill();
     cluster.wait_state(3, "down").await;
     fill(&cluster, "f", 60).await;
-    // The fourth joins late: files move to it until the counts are level.
+    // The fourth server joins late and receives files until the counts are balanced.
     cluster.servers[3].start();
     cluster.wait_state(3, "up").await;
     until("the counts of primaries are level", async || {
@@ -305,7 +304,7 @@ async fn a_server_is_drained_and_removed_and_a_new_one_takes_its_share() {
     .await;
     cluster.wait_whole(&cluster.admin, 2).await;
     cluster.wait_no_orphans(&cluster.admin).await;
-    // Off for maintenance and on again: it comes back as any other.
+    // The server stops for maintenance and returns normally.
     cluster.servers[1].kill();
     cluster.wait_state(1, "down").await;
     cluster.servers[1].start();

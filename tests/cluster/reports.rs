@@ -1,4 +1,4 @@
-//! What file servers hold beside what the records say, and what reads find.
+//! Damage and orphans found by inventories and by reads.
 
 use std::fs;
 use std::path::PathBuf;
@@ -40,7 +40,7 @@ impl Stored {
         files.into_iter().find(|file| file.file_name().is_some_and(|name| *name == *self.blob_id)).expect("the blob")
     }
 
-    /// A report that nothing is in the range of this blob alone.
+    /// Sends an empty inventory for the range that contains only this blob.
     async fn report_absent(&self, cluster: &Cluster, epoch: u64) -> (u16, Value) {
         let before = u128::from_str_radix(&self.blob_id, 16).expect("hexadecimal") - 1;
         let body = json!({
@@ -55,7 +55,7 @@ impl Stored {
     }
 }
 
-/// A report as the server makes it that it is about.
+/// Sends an inventory with the credentials of the server that it describes.
 async fn report(cluster: &Cluster, body: &Value) -> (u16, Value) {
     let ring = cluster.get(0, "/ring").await.1;
     let server = ring["servers"].as_array().expect("servers").iter().find(|it| it["server_id"] == body["server_id"]);

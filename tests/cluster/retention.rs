@@ -1,4 +1,4 @@
-//! For how long a directory keeps what is below it, through every node and on the command line.
+//! Per-directory retention of versions and trash, through every node and the CLI.
 
 use serde_json::{Value, json};
 
@@ -8,7 +8,7 @@ use ringmaster_harness::{Cluster, until};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// For how many days something is kept, from the two times that an answer has.
+/// The number of whole days between two RFC 3339 timestamps.
 fn days(from: &Value, until: &Value) -> u64 {
     let ms = |time: &Value| {
         let text = time.as_str().unwrap_or_else(|| panic!("a time: {time}"));
@@ -48,7 +48,7 @@ async fn the_nearest_directory_that_says_counts_through_every_node() {
         assert_eq!(listed, ["/d", "/d/e"]);
         assert_eq!(cluster.get_as(&bob, other, "/retention/all").await.1, json!({"directories": []}));
 
-        // What is not right changes nothing.
+        // Invalid requests change nothing.
         for (body, status) in [
             (json!({"path": "/d", "versions_keep": 100_001}), 400),
             (json!({"path": "/d", "versions_keep": -1}), 400),
@@ -90,7 +90,7 @@ async fn the_nearest_directory_that_says_counts_through_every_node() {
     assert_eq!(kept, [92, 7]);
 }
 
-/// A directory for what is not worth the trash, and what becomes of its bytes; under leaders that die.
+/// Deletes files in a directory whose trash is disabled, while leaders are killed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_directory_without_a_trash_leaves_no_byte_and_a_repeat_changes_nothing() {
     let mut cluster = Cluster::set_up(quick(3, 2)).await;
@@ -157,7 +157,7 @@ async fn the_command_line_shows_and_sets_it() {
     assert!(shown.contains("versions_keep=5  inherited") && shown.contains("trash=7days"), "{shown}");
     let set = out(&cluster, &["retention", "/d", "--versions-keep", "9", "--trash", "90days"], 0);
     assert!(set.contains("versions_keep=9  set here") && set.contains("trash=90days"), "{set}");
-    // What is not given stays.
+    // Omitted settings are unchanged.
     let set = out(&cluster, &["retention", "/d", "--versions-keep", "inherit", "--versions", "0s"], 0);
     let lines: Vec<Vec<&str>> = set.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(lines.iter().map(|line| line[1]).collect::<Vec<_>>(), ["inherited", "set", "set"], "{set}");

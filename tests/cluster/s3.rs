@@ -1,4 +1,4 @@
-//! S3, by the clients that people have. What they do stands in `tests/clients`.
+//! S3 with common clients. Their scripts are in `tests/clients`.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::proxies::start_for_s3;
 use ringmaster_harness::{Cluster, Setup, User, until};
 
-/// Both halves of an access key.
+/// An access key and its secret.
 pub(crate) struct Key(pub(crate) String, pub(crate) String);
 
 impl Key {
@@ -20,14 +20,15 @@ impl Key {
         Self(half("access_key"), half("secret_key"))
     }
 
-    /// Runs one of the scripts, which find the addresses of all nodes in `ENDPOINTS`, and that of the first in `ENDPOINT`.
+    /// The command for a script in `tests/clients`. `ENDPOINTS` holds the S3 URLs of all nodes, and `ENDPOINT` that of
+    /// the first.
     pub(crate) fn client(&self, cluster: &Cluster, program: &str, script: &str) -> Command {
         let endpoints: Vec<String> = (0..cluster.nodes.len()).map(|node| cluster.s3_url(node)).collect();
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(script);
         let mut command = Command::new(program);
         command.arg(script).current_dir(cluster.dir.path());
         command.env("HOME", cluster.dir.path()).env("no_proxy", "*").env("NO_PROXY", "*");
-        // A machine may have authorities of its own, which rclone cannot take from there.
+        // The machine may set `AWS_CA_BUNDLE`, which rclone cannot use.
         command.env_remove("AWS_CA_BUNDLE").env("ENDPOINT", &endpoints[0]).env("ENDPOINTS", endpoints.join(" "));
         command.env("AWS_ACCESS_KEY_ID", &self.0).env("AWS_SECRET_ACCESS_KEY", &self.1);
         command
@@ -74,7 +75,7 @@ async fn every_call_as_boto3_sends_it() {
     let key = Key::make(&cluster, &user).await;
     must(key.client(&cluster, "/usr/bin/python3", "boto3_calls.py")).await;
 
-    // The other doors show the same files.
+    // The other APIs show the same files.
     assert_eq!(cluster.read(&user, 1, "/photos/sent").await, Ok(b"by url".to_vec()));
     assert_eq!(cluster.insist_put(&user, 2, "/write?path=/photos/by/rest", b"by rest").await.0, 201);
     let listed = run(key.client(&cluster, "/bin/sh", "rclone_cat.sh")).await;
@@ -89,8 +90,8 @@ async fn the_aws_command_line_carries_on_while_leaders_are_killed() {
     finish_among_kills(&mut cluster, 1, client).await;
 }
 
-/// A tree of files is synchronised, backed up, pruned and restored through one address for all nodes, while these are killed in
-/// turn: the leader, and the one in use.
+/// A tree is synchronised, backed up, pruned and restored through a load balancer, while the nodes are killed in turn,
+/// including the leader and the node in use.
 #[tokio::test(flavor = "multi_thread")]
 async fn rclone_s3cmd_and_restic_carry_on_while_the_node_in_use_is_killed() {
     let mut cluster = Cluster::prepare(&Setup::new(3, 3));
@@ -105,7 +106,7 @@ async fn rclone_s3cmd_and_restic_carry_on_while_the_node_in_use_is_killed() {
     client.env("ENDPOINT", &proxy.url);
     finish_among_kills(&mut cluster, 0, client).await;
 
-    // What was pruned and deleted is gone from the disks: a client that deletes expects its room back.
+    // The space of pruned and deleted objects is reclaimed, as S3 clients expect.
     until("the room comes back", async || {
         let usage = cluster.get_as(&user, 0, "/usage").await.1;
         usage["files"] == 0 && usage["bytes"] == 0

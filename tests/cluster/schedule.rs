@@ -1,4 +1,4 @@
-//! In what order copies are made, and how fast.
+//! The order and speed of repairs.
 
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,9 @@ use ringmaster_harness::{Cluster, DEADLINE, Setup, noise, until, within};
 
 const MIB: u64 = 1024 * 1024;
 
-/// One large file and many small ones lose a copy, and nobody waits for the large one. Its lanes are so slow that it outlasts every
-/// deadline. `RINGMASTER_TEST_REPAIR_MIB=20480 RINGMASTER_TEST_FILES=1000` is the full size, which has the default bandwidth and
-/// needs 45 GiB of disk.
+/// One large file and many small ones lose a copy. The bandwidth is so low that the large file's repair outlasts every
+/// deadline. `RINGMASTER_TEST_REPAIR_MIB=20480 RINGMASTER_TEST_FILES=1000` is the full size, which has the default
+/// bandwidth and needs 45 GiB of disk.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_file_in_repair_holds_up_no_small_one() {
     let mib = from_environment("RINGMASTER_TEST_REPAIR_MIB", 48);
@@ -23,7 +23,7 @@ async fn a_large_file_in_repair_holds_up_no_small_one() {
     let setup =
         Setup::new(1, 3).with_short_grace_periods().with("RINGMASTER__REPLICATION__SERVER_BANDWIDTH", bandwidth);
     let mut cluster = Cluster::set_up(setup).await;
-    // More extents than a server has lanes.
+    // More extents than a server has repair streams.
     admin_post(&cluster, "/admin/policy", json!({"extent_bytes": (mib / 4).min(64) * MIB})).await;
     let body = reqwest::Body::wrap_stream(blocks(mib as usize));
     let (status, large) = cluster.put(&cluster.admin, 0, "/write?path=/large", body, &[]).await;
@@ -50,7 +50,8 @@ async fn a_large_file_in_repair_holds_up_no_small_one() {
     within(DEADLINE + Duration::from_secs(mib / 10), "with more bandwidth the large one is whole, too", is_whole).await;
 }
 
-/// Two servers on opposite sides of the ring die. Their neighbours have a bandwidth each, and repair side by side.
+/// Two servers on opposite sides of the ring die. Their neighbours repair in parallel, each within its own bandwidth
+/// limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_servers_repair_at_the_same_time_each_at_its_own_rate() {
     const RATE: u64 = 512 * 1024;
@@ -81,12 +82,12 @@ async fn the_servers_repair_at_the_same_time_each_at_its_own_rate() {
     assert!(rate > 1.1 * RATE as f64, "no faster than one server alone: {rate:.0} bytes/s");
 }
 
-/// What idle servers then give is in the tests of `src/directory/repair/limits.rs`.
+/// The repair bandwidth of idle servers is tested in `src/directory/repair/limits.rs`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_is_idle_without_users_however_much_it_repairs() {
     let mut cluster = Cluster::set_up(brisk(1, 3).with_short_grace_periods()).await;
     cluster.keep_nothing().await;
-    // Copies that share calls, and ones that have their own.
+    // Sizes for batched and for individual transfers.
     let (mut used, sizes) = (0, [4_000, 300_000]);
     let for_users = async |cluster: &Cluster| {
         let told = join_all((0..3).map(|at| told(cluster, at, "ringmaster_fileserver_user_bytes_total"))).await;
@@ -128,10 +129,10 @@ async fn read_heavily(cluster: &Cluster, path: &str) {
     }
 }
 
-/// The share that they leave is tested in `src/fileserver/load.rs`.
+/// The share of bandwidth left for repair is tested in `src/fileserver/load.rs`.
 #[tokio::test(flavor = "multi_thread")]
 async fn heavy_readers_wait_for_the_repair_of_last_copies() {
-    // Copies that share calls, and ones that have their own.
+    // Sizes for batched and for individual transfers.
     for size in [120_000, 200_000] {
         // The cluster's bandwidth makes the repair last for many periods.
         let setup = brisk(1, 3).with_short_grace_periods().with("RINGMASTER__REPLICATION__BANDWIDTH", "512KiB");

@@ -1,4 +1,4 @@
-//! S3 by the libraries that programs are written with. What those of other languages do stands in `tests/clients`.
+//! S3 with SDKs. The scripts for other languages are in `tests/clients`.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ async fn minio_s5cmd_and_the_sdk_for_javascript() {
     }
 }
 
-/// The crate's own tests for stores, as it runs them against Amazon's.
+/// Runs the integration suite that `object_store` uses against Amazon S3.
 #[tokio::test(flavor = "multi_thread")]
 async fn object_store_finds_what_it_expects_of_s3() {
     let cluster = Cluster::start(3, 2).await;

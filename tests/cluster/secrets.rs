@@ -1,4 +1,4 @@
-//! The cluster secret is changed while the cluster works, by the cluster, by hand, and after a theft.
+//! Online rotation of the cluster secret: automatic, manual, and after a compromise.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -22,7 +22,7 @@ use crate::joining::{newcomer, uuid};
 use crate::s3::Key;
 use ringmaster_harness::{Cluster, DEADLINE, Setup, join_token, until, write_secret};
 
-/// Each directory node has a file of its own, as on machines of their own.
+/// Starts a cluster in which each node has its own secret file, as on separate machines.
 async fn cluster(setup: Setup) -> Cluster {
     let mut cluster = Cluster::prepare(&setup);
     for at in 0..setup.nodes {
@@ -49,7 +49,7 @@ fn secret(text: &str) -> ClusterSecret {
     ClusterSecret::parse(text).expect("a secret")
 }
 
-/// Programs and people at work, each of whose requests has to come to its right end.
+/// Background REST and S3 clients, all of whose requests must eventually succeed.
 #[derive(Clone)]
 struct Work {
     http: reqwest::Client,
@@ -73,7 +73,7 @@ impl Work {
         }
     }
 
-    /// Asks again, elsewhere, as clients do, where there was no answer or one that says so.
+    /// Sends a request, and retries at the next node after a connection failure, 503 or 504.
     async fn sent(&self, node: usize, request: impl Fn(usize) -> RequestBuilder) -> String {
         let begun = Instant::now();
         let mut at = node % self.urls.len();
@@ -91,8 +91,8 @@ impl Work {
         }
     }
 
-    /// By the REST interface: each change is sent again at another node, where it has to be the same one. So do locks, whose
-    /// tokens follow from the name of the change.
+    /// Writes and locks files over REST. Each request is repeated at another node and must give the same result,
+    /// including the lock token, which derives from the idempotency key.
     async fn writes(self) -> usize {
         let mut turn = 0;
         while !self.ends.load(Ordering::Relaxed) {
@@ -118,7 +118,7 @@ impl Work {
         turn
     }
 
-    /// By S3, with an access key.
+    /// Writes and reads objects over S3 with an access key.
     async fn signs(self) -> usize {
         let mut turn = 0;
         while !self.ends.load(Ordering::Relaxed) {
@@ -148,7 +148,7 @@ impl Work {
     }
 }
 
-/// What the file of a node says of the change, as of now.
+/// The number of keys currently in a node's secret file.
 fn keys(cluster: &Cluster, at: usize) -> usize {
     text(cluster, at).lines().count()
 }
@@ -189,7 +189,7 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
         assert!(turns > 5, "{turns}");
     }
 
-    // One new key, everywhere.
+    // Every node has the same single new key.
     let new = text(&cluster, 0);
     assert!(new.trim() != old && keys(&cluster, 0) == 1);
     for at in 0..3 {
@@ -207,7 +207,7 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
     let told = cluster.get(0, "/admin/audit").await.1.to_string();
     assert!(told.contains("secret.rotate"), "{told}");
 
-    // Who has the old one is nobody: neither on the connection that he has, nor on another one.
+    // The old secret is rejected on both existing and new connections.
     for at in 0..3 {
         let sent = operator.get(format!("{}/restore", cluster.member_url(at))).send().await;
         assert!(sent.is_err() || sent.is_ok_and(|answer| answer.status().as_u16() == 401), "node {at}");
@@ -220,7 +220,7 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
     until("an old join token lets nobody in", async || late.log_text().contains("another cluster secret")).await;
     late.kill();
 
-    // All of it is there after everything has started anew, with the join tokens of then still in place.
+    // Everything survives a full restart with the old join tokens still in place.
     cluster.secret = new.trim().to_owned();
     cluster.kill_all();
     cluster.start_all();
@@ -235,10 +235,10 @@ async fn it_is_changed_under_load_while_the_leader_dies_and_nobody_notices() {
     cluster.wait_for_servers(4).await;
 }
 
-/// Where files are given to nodes to be read alone: the new key below, then above, then alone.
+/// For read-only secret files: append the new key, move it to the top, then remove the old key.
 #[tokio::test(flavor = "multi_thread")]
 async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
-    // Each read has to show that the file servers accept the keys of the moment.
+    // Each read must show that the file servers accept the current keys.
     let cluster = cluster(Setup::new(3, 2).without_file_cache()).await;
     assert_eq!(cluster.put(&cluster.admin, 0, "/write?path=/f", "bytes", &[]).await.0, 201);
     assert_eq!(cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/bucket"})).await.0, 201);
@@ -276,7 +276,7 @@ async fn it_is_changed_by_hand_with_three_edits_of_each_file() {
     Work::at(&cluster, &key).object(1, Some("by the key from before")).await;
     cluster.wait_for_servers(2).await;
 
-    // What is no key ring changes nothing.
+    // An invalid secret file is ignored.
     write_secret(&file(&cluster, 0), "not a secret");
     until("the log says so", async || cluster.nodes[0].log_text().contains("previous keys remain in use")).await;
     assert_eq!(cluster.read(&cluster.admin, 0, "/f").await, Ok(b"bytes".to_vec()));
@@ -293,11 +293,11 @@ async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
     assert_eq!(status, 201, "{reset}");
     let thief = cluster.member(Identity::Operator);
     let stolen = cluster.admin.clone();
-    // The third node is the thief's.
+    // The third node is compromised.
     out(&cluster, &["cluster", "remove", "3"], 0);
     cluster.nodes[2].kill();
     cluster.nodes.truncate(2);
-    // A running file server may learn of the new authority through a connection that is still open.
+    // A running file server may learn of the new CA through a connection that is still open.
     cluster.servers[0].kill();
 
     let own = file(&cluster, 0).to_str().expect("text").to_owned();
@@ -316,7 +316,7 @@ async fn after_a_theft_the_old_one_and_all_that_followed_from_it_end() {
     let code = json!({"username": "eve", "password": reset["code"], "new_password": "a good new password"});
     assert_eq!(cluster.post(&stolen, 0, "/login", &code).await.0, 401, "the one-time code has ended");
 
-    // File servers believe the old authority until they are given tokens of the new one.
+    // File servers trust the old CA until they get tokens from the new one.
     let token = join_token(&secret(&cluster.secret), None);
     write_secret(&cluster.dir.path().join("fileserver-1.token"), token.as_str());
     cluster.servers[0].start();

@@ -8,8 +8,8 @@ use reqwest::StatusCode;
 
 use ringmaster_harness::{Cluster, noise};
 
-/// Less and more than 64 KiB, which some servers read before they answer, and more than 1 MiB, from which curl waits for
-/// a word first.
+/// Sizes around 64 KiB, which some servers read before responding, and above 1 MiB, where curl waits for
+/// `100 Continue`.
 const SIZES: [usize; 4] = [0, 60_000, 70_000, 5_000_000];
 
 const HTTPX: &str = r#"
@@ -99,7 +99,7 @@ async fn fetch_with_a_buffer() {
 /// Name, headers, and whether a follower redirects it.
 type Case<'a> = (&'a str, &'a [(&'a str, &'a str)], bool);
 
-/// A redirect is for who waits with the body and called the node itself, or asks for it.
+/// A client is redirected if it asks for that, or if it sends `Expect: 100-continue` directly to the node.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_is_redirected() {
     let cluster = Cluster::start(3, 2).await;
@@ -122,7 +122,7 @@ async fn who_is_redirected() {
             let bytes = noise(9, size);
             for (name, headers, redirected) in cases {
                 let mut tries = 0;
-                // Again where another node came to lead meanwhile.
+                // Retries if the leader changed meanwhile.
                 let (leader, answer) = loop {
                     let leader = cluster.leader().await;
                     tries += 1;

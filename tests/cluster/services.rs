@@ -1,4 +1,4 @@
-//! How the program comes onto a machine, and how systemd starts it.
+//! Installation and systemd integration.
 
 use std::fs;
 use std::os::linux::net::SocketAddrExt as _;
@@ -29,7 +29,7 @@ fn systemd_takes_the_units_as_they_stand() {
         assert!(unit.contains(&command), "{name} starts something else");
         assert!(kind == "directory" || !unit.contains("RestrictSUIDSGID="), "{name} blocks openat2");
         let here = folder.path().join(&name);
-        // It looks for the program.
+        // `systemd-analyze` checks that the binary exists.
         fs::write(&here, unit.replace("/usr/bin/ringmaster", env!("CARGO_BIN_EXE_ringmaster"))).expect("written");
         let verified = Command::new("systemd-analyze").arg("verify").arg(&here).output().expect("it starts");
         let told = String::from_utf8_lossy(&verified.stderr);
@@ -37,7 +37,7 @@ fn systemd_takes_the_units_as_they_stand() {
     }
 }
 
-/// What systemd would hear next.
+/// Receives the next `sd_notify` message.
 pub(crate) fn heard(socket: &UnixDatagram) -> String {
     let mut text = [0; 64];
     let length = socket.recv(&mut text).expect("it is told within the deadline");
@@ -65,7 +65,7 @@ async fn a_unit_is_started_reloaded_and_stopped_also_while_the_other_machines_ar
         process.set_environment("NOTIFY_SOCKET", named);
         process.start();
         assert_eq!(heard(&socket), "READY=1", "{}", process.name);
-        // It has no certificate that could be another one, and goes on all the same.
+        // The process has no certificate to reload, and keeps running.
         signal(process, "HUP");
         assert_eq!([heard(&socket), heard(&socket)], ["RELOADING=1", "READY=1"]);
         signal(process, "TERM");

@@ -1,4 +1,4 @@
-//! A user's own account: the password, the sessions, and what one user or one address may have of everything.
+//! Password changes, sessions, and limits per user and per address.
 
 use serde_json::{Value, json};
 
@@ -58,7 +58,7 @@ async fn a_new_password_ends_the_other_sessions_at_every_node() {
 async fn who_has_a_session_guesses_the_password_no_better_than_a_stranger() {
     let cluster = Cluster::set_up(Setup::new(1, 0).with("RINGMASTER__LOGINS__ACCOUNT_FAILURES", 3)).await;
     let bob = cluster.user("bob").await;
-    // Whoever has stolen the session is at an address from which bob never came.
+    // The stolen session is used from an address that bob has never used.
     let elsewhere = std::net::IpAddr::from([127, 0, 0, 2]);
     let thief = reqwest::Client::builder().no_proxy().local_address(elsewhere).build().expect("a client");
     let wrong = json!({"old_password": "wrong password", "new_password": NEW});
@@ -88,7 +88,7 @@ async fn sessions_are_listed_and_ended_one_by_one_or_together() {
     assert_eq!((own[0]["from"].as_str(), own[0]["agent"].as_str()), (Some("127.0.0.1"), Some("atest")), "{listed}");
     assert!(!listed.to_string().contains(&second.token[..16]), "a session's name says nothing of its token");
 
-    // Nobody ends another's.
+    // A user cannot end another user's session.
     let end = |user: &User, body: Value| {
         let user = user.clone();
         let cluster = &cluster;
@@ -107,7 +107,7 @@ async fn sessions_are_listed_and_ended_one_by_one_or_together() {
         assert_eq!(cluster.get_as(&second, node, "/sessions").await.0, 401);
         assert_eq!(cluster.get_as(&third, node, "/sessions").await.0, 200);
     }
-    // By the program's own client.
+    // The same with the CLI.
     let shown = out(&cluster, Some(&bob), &["sessions"], 0);
     assert_eq!((shown.lines().count(), shown.matches("(current)").count()), (3, 1), "{shown}");
     out(&cluster, Some(&bob), &["sessions", "--end-others"], 0);

@@ -7,12 +7,11 @@ use std::process::Command;
 
 use ringmaster_harness::{Port, ServeProcess};
 
-/// Where `scripts/cluster` has its processes listen, above its base.
+/// The ports of `scripts/cluster`, relative to its base port.
 const PORTS: [u16; 20] = [41, 42, 43, 141, 142, 143, 61, 62, 63, 31, 32, 33, 34, 131, 132, 133, 134, 1041, 1042, 1043];
-/// The base that the pages go by.
 const BASE: u16 = 3000;
 
-/// The files that the tour expects.
+/// Creates the files that the tour expects.
 const READER: &str = r#"
 export EDITOR=true VISUAL=true
 unset RINGMASTER_TOKEN RINGMASTER_PROFILE
@@ -150,7 +149,7 @@ old put-bucket-lifecycle-configuration --lifecycle-configuration \
     '{"Rules": [{"ID": "scratch", "Status": "Enabled", "Filter": {"Prefix": "tmp/"}, "Expiration": {"Days": 7}}]}'
 "#;
 
-/// What the reader has after the move.
+/// Checks the result of the migration from MinIO.
 const MOVED: &str = r#"
 curl -fsS -D headers -H 'Origin: https://app.example' $NEW/photos/2026/beach.jpg | cmp - beach.jpg
 grep -i '^x-amz-meta-camera: old' headers

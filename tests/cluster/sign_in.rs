@@ -1,4 +1,4 @@
-//! Logins by an issuer of OpenID Connect: by a browser, whose steps go to different nodes, and by programs.
+//! OpenID Connect logins by programs, and by browsers whose steps reach different nodes.
 
 use reqwest::redirect::Policy;
 use serde_json::{Value, json};
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use ringmaster_harness::identity_provider::Issuer;
 use ringmaster_harness::{Cluster, PASSWORD, Setup, User, until};
 
-/// Where a browser is sent when it has come back.
+/// The redirect target after the callback.
 const PAGE: &str = "/#/oidc";
 
 async fn cluster(issuer: &Issuer, nodes: usize) -> Cluster {
@@ -16,7 +16,7 @@ async fn cluster(issuer: &Issuer, nodes: usize) -> Cluster {
     Cluster::set_up(setup.with("RINGMASTER__OIDC__GROUPS_CLAIM", "teams")).await
 }
 
-/// What a browser does by itself: it keeps one cookie, and follows where it is sent.
+/// A minimal browser that stores one cookie and follows redirects step by step.
 struct Browser {
     http: reqwest::Client,
     cookie: Option<String>,
@@ -28,7 +28,7 @@ impl Browser {
         Self { http, cookie: None }
     }
 
-    /// Where it is sent on to.
+    /// Requests `url` and returns its redirect target.
     async fn go(&mut self, url: &str) -> String {
         let mut request = self.http.get(url);
         if let Some(cookie) = &self.cookie {
@@ -44,7 +44,7 @@ impl Browser {
         location.unwrap_or_else(|| panic!("{url} sends nowhere: {}", answer.status()))
     }
 
-    /// Goes to the issuer by one node, and comes back to the url that it answers with.
+    /// Starts a login at `node`, visits the identity provider and returns the callback URL.
     async fn begin(&mut self, cluster: &Cluster, node: usize) -> String {
         let issuer = self.go(&format!("{}/oidc/begin", cluster.url(node))).await;
         self.go(&issuer).await
@@ -61,7 +61,7 @@ impl Browser {
         said(request).await
     }
 
-    /// All of it.
+    /// Runs the complete login flow.
     async fn log_in(&mut self, cluster: &Cluster, node: usize) -> (u16, Value) {
         let back = self.begin(cluster, node).await;
         assert_eq!(self.go(&back).await, PAGE);
@@ -79,7 +79,7 @@ fn user(login: &Value) -> User {
     User { id: login["user_id"].as_u64().expect("an id"), token }
 }
 
-/// The url at another node.
+/// Rewrites a URL of node `from` for node `to`.
 fn at(cluster: &Cluster, url: &str, from: usize, to: usize) -> String {
     let rest = url.strip_prefix(cluster.url(from)).unwrap_or_else(|| panic!("{url} is not of node {from}"));
     format!("{}{rest}", cluster.url(to))
@@ -101,25 +101,25 @@ async fn a_browser_begins_at_one_node_comes_back_to_another_and_is_logged_in_by_
     for node in 0..3 {
         let (_, account) = cluster.get_as(&eve, node, "/account").await;
         assert_eq!((&account["username"], &account["admin"]), (&json!("eve"), &json!(true)), "{account}");
-        // Neither what the browser has brought nor what it got is in a log.
+        // No credential that the browser sent or received is logged.
         let log = cluster.nodes[node].log_text();
         assert!(!log.contains(&eve.token) && !log.contains("ccccc"), "node {node} tells secrets");
     }
 
-    // The same cookie again, and the same url again: a code is good for once.
+    // A code is single-use, so replaying the cookie or the URL fails.
     assert_eq!(browser.post(&cluster, 0, "/oidc/login", None).await.0, 401);
     let used = browser.cookie.clone();
     assert_eq!(browser.go(&back).await, PAGE);
     assert_eq!(browser.cookie, used, "what has come back once comes back no more");
 
-    // The next login finds the account, whatever the issuer calls her now, and she is an admin no longer.
+    // The next login finds the account despite a new name at the provider, and revokes its admin role.
     issuer.lets_in("1", "mallory", json!({"roles": []}));
     let (status, again) = Browser::new().log_in(&cluster, 1).await;
     assert_eq!((status, &again["user_id"]), (200, &json!(eve.id)), "{again}");
     let (_, account) = cluster.get_as(&eve, 0, "/account").await;
     assert_eq!((&account["username"], &account["admin"]), (&json!("eve"), &json!(false)), "{account}");
 
-    // She has no password, and sets one.
+    // The user has no password, and sets one.
     let ways = cluster.get_as(&eve, 1, "/oidc/identity").await.1;
     assert_eq!(ways, json!({"password": false, "issuer": issuer.url, "subject": "1"}));
     let unlinked = cluster.post(&eve, 1, "/oidc/unlink", &json!({})).await;
@@ -165,7 +165,7 @@ async fn each_login_puts_a_user_into_the_groups_that_the_issuer_names() {
     let (_, members) = cluster.get(2, "/groups/members?group=editors").await;
     assert_eq!(members["members"], json!([{"username": "eve", "manager": false, "by_issuer": true}]));
 
-    // An admin here takes her into another one. A program's login counts as any.
+    // A local admin adds the user to another group. A token login syncs groups too.
     let member = json!({"group": "own", "username": "eve"});
     assert_eq!(cluster.post(&ada, 0, "/groups/members", &member).await.0, 204);
     let token = issuer.token(&json!({"teams": "readers"}));
@@ -181,7 +181,7 @@ async fn nobody_is_logged_in_by_a_login_that_the_browser_has_not_begun() {
     let issuer = Issuer::start();
     let cluster = cluster(&issuer, 1).await;
     issuer.lets_in("1", "eve", json!({}));
-    // Mallory has a victim's browser come back with his own code: without a cookie, and with that of another login.
+    // Login CSRF: the victim's browser returns with an attacker's code, without a cookie or with that of another login.
     let theirs = Browser::new().begin(&cluster, 0).await;
     for begins in [false, true] {
         let mut victim = Browser::new();
@@ -194,7 +194,7 @@ async fn nobody_is_logged_in_by_a_login_that_the_browser_has_not_begun() {
         let (status, said) = victim.post(&cluster, 0, "/oidc/login", None).await;
         assert_eq!((status, &said["code"]), (401, &json!("unauthenticated")), "{said}");
     }
-    // A code of another issuer's, or one that does not say whose it is.
+    // A callback with a wrong or missing `iss`.
     for other in ["iss=https%3A%2F%2Fother.example", "was="] {
         let mut browser = Browser::new();
         let back = browser.begin(&cluster, 0).await;
@@ -203,7 +203,7 @@ async fn nobody_is_logged_in_by_a_login_that_the_browser_has_not_begun() {
         browser.go(&back.replace(&own, other)).await;
         assert_eq!(browser.post(&cluster, 0, "/oidc/login", None).await.0, 403, "{other}");
     }
-    // Somebody at the issuer has called it off.
+    // The login is cancelled at the provider.
     let mut browser = Browser::new();
     let back = browser.begin(&cluster, 0).await;
     browser.go(&back.replace("code=", "error=access_denied&was=")).await;
@@ -248,7 +248,7 @@ async fn tokens_that_do_not_hold_let_nobody_in() {
     }
     assert!(issuer.times_asked_for_keys() <= keys + 1, "made-up tokens have the issuer asked again and again");
 
-    // What comes from the issuer itself and does not hold is nobody's fault who logs in.
+    // An invalid token that comes directly from the provider is not the user's fault.
     for lie in [json!({"nonce": "another"}), json!({"aud": "another"}), json!({"exp": 1}), json!({"azp": "another"})] {
         issuer.lies(lie.clone());
         let (status, said) = Browser::new().log_in(&cluster, 0).await;
@@ -277,7 +277,7 @@ async fn a_taken_name_is_its_holders_who_may_link_the_two() {
     assert_eq!(status, 204, "{said}");
     let (status, login) = Browser::new().log_in(&cluster, 1).await;
     assert_eq!((status, &login["user_id"]), (200, &json!(bob.id)), "{login}");
-    // Nobody else has the same.
+    // A second account cannot link the same identity.
     let eve = cluster.user("eve").await;
     let mut browser = Browser::new();
     let back = browser.begin(&cluster, 0).await;
@@ -315,7 +315,7 @@ async fn an_issuer_that_is_down_holds_up_no_password() {
     })
     .await;
     assert_eq!(Browser::new().log_in(&cluster, 0).await.0, 200);
-    // It goes down between the two steps; and has another key when it is back.
+    // The provider fails between the two steps, and returns with a new key.
     let back = browser.begin(&cluster, 0).await;
     browser.go(&back).await;
     issuer.stop();

@@ -1,4 +1,4 @@
-//! Large files, and clients and file servers that go away in the middle.
+//! Streaming of large files, and clients and file servers that fail mid-transfer.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use crate::large::from_environment;
 use ringmaster_harness::{Cluster, noise, until};
 
 const MIB: usize = 1 << 20;
-/// Of each process, at any moment.
+/// Maximum peak memory of each process, in bytes.
 const MEMORY: u64 = 200 << 20;
 
-/// `count` blocks of a mebibyte, each different; made as they are sent, so that the test holds no file in memory either.
+/// Generates `count` distinct 1 MiB blocks lazily, so that the test itself buffers no file.
 pub(crate) fn blocks(count: usize) -> impl Stream<Item = Result<Bytes, std::io::Error>> + Send + 'static {
     let base = noise(7, MIB);
     futures_util::stream::iter(0..count).map(move |at| Ok(block(&base, at)))
@@ -33,7 +33,7 @@ fn digest(count: usize) -> String {
     hex::encode(hasher.finalize())
 }
 
-/// Twice what a process may take at least. `RINGMASTER_TEST_STREAM_MIB=1024` for a gibibyte.
+/// The body is twice the memory limit. Set `RINGMASTER_TEST_STREAM_MIB=1024` for 1 GiB.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_body_passes_through_in_constant_memory() {
     let length = from_environment("RINGMASTER_TEST_STREAM_MIB", 400) as usize;
@@ -70,7 +70,7 @@ async fn a_client_that_hangs_up_leaves_nothing() {
         let body = reqwest::Body::wrap_stream(halfway);
         let (status, _) = cluster.put(&cluster.admin, node, "/write?path=/half", body, &[]).await;
         assert_ne!(status, 201);
-        // With a length announced and not kept.
+        // A body shorter than its `Content-Length`.
         let short = cluster.http.put(format!("{}/write?path=/short", cluster.url(node)));
         let body = reqwest::Body::wrap_stream(blocks(20));
         let sent = short.bearer_auth(&cluster.admin.token).header("Content-Length", 40 * MIB).body(body).send().await;
@@ -110,7 +110,7 @@ async fn a_read_goes_on_from_the_backup_when_the_primary_dies() {
     }
     assert_eq!(hex::encode(hasher.finalize()), expected);
 
-    // While it is away: whole and partial reads, and new files.
+    // Full reads, ranged reads and writes work while the server is down.
     let part = cluster.http.get(&call).bearer_auth(&cluster.admin.token).header("Range", "bytes=5000000-5999999");
     let answer = part.send().await.expect("an answer");
     assert_eq!(
@@ -148,7 +148,7 @@ async fn an_upload_goes_on_when_a_file_server_dies() {
     let request = cluster.http.put(format!("{}/write?path=/f", cluster.url(0))).bearer_auth(&cluster.admin.token);
     let upload = tokio::spawn(request.body(reqwest::Body::wrap_stream(body)).send());
     halfway.recv().await.expect("half of it is sent");
-    // Whoever has something in its temporary folder takes part in the upload.
+    // The servers with a temporary file are receiving the upload.
     let mut taking = None;
     until("a file server has begun", async || {
         assert!(!upload.is_finished(), "the upload has ended before its body has");

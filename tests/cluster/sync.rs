@@ -1,4 +1,4 @@
-//! `ringmaster sync` between a folder and a cluster: with accidents on the way, and with what it must not do.
+//! `ringmaster sync`: failures mid-run, deletions, exclusions and invalid arguments.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,7 +18,7 @@ fn count() -> usize {
     from_environment("RINGMASTER_TEST_SYNCED", 250) as usize
 }
 
-/// A folder of so many small files, fifty a directory.
+/// Creates a folder of small files, fifty per directory.
 fn folder(cluster: &Cluster, name: &str, files: usize) -> PathBuf {
     let root = cluster.dir.path().join(name);
     for at in 0..files {
@@ -29,7 +29,7 @@ fn folder(cluster: &Cluster, name: &str, files: usize) -> PathBuf {
     root
 }
 
-/// All files below a folder by their paths, with their times.
+/// The content and modification time of each file below `root`, by relative path.
 fn content(root: &Path) -> BTreeMap<PathBuf, (Vec<u8>, SystemTime)> {
     let each = files_below(root).into_iter().map(|file| {
         let modified = fs::metadata(&file).and_then(|found| found.modified()).expect("it has a time");
@@ -44,7 +44,7 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("UTF-8")
 }
 
-/// Begins a sync, and returns when it has told of so many files.
+/// Starts a sync and returns once it has reported `files` files.
 fn begin(cluster: &Cluster, from: &str, to: &str, told: usize) -> (Child, BufReader<std::process::ChildStdout>) {
     let urls: Vec<&str> = cluster.nodes.iter().map(|node| node.url.as_str()).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
@@ -62,7 +62,7 @@ fn begin(cluster: &Cluster, from: &str, to: &str, told: usize) -> (Child, BufRea
     (child, lines)
 }
 
-/// What a whole run says it has done.
+/// Runs a sync to completion and returns its JSON summary.
 fn summary(cluster: &Cluster, arguments: &[&str]) -> Value {
     let told = out(cluster, &[&["--json", "sync"], arguments].concat(), 0);
     serde_json::from_str(told.lines().last().expect("a summary")).expect("JSON")
@@ -82,7 +82,7 @@ async fn all_files_are_there_once_though_the_leader_dies() {
     let last = rest.lines().last().expect("a summary");
     assert!(last.starts_with(&format!("sent {files} files (")) && last.contains(" 0 unchanged"), "{last}");
 
-    // By the digest of each.
+    // Compares by checksum.
     let again = summary(&cluster, &[text(&local), ":/mirror", "--checksum"]);
     assert_eq!((&again["files"], &again["same"]), (&json!(0), &json!(files)), "{again}");
     let node = cluster.leader().await;
@@ -94,7 +94,7 @@ async fn all_files_are_there_once_though_the_leader_dies() {
         "none is stored twice: {versions:?}"
     );
 
-    // And back, with the times that they had.
+    // Syncing back preserves the modification times.
     let back = cluster.dir.path().join("back");
     assert_eq!(summary(&cluster, &[":/mirror/0", text(&back)])["files"], 50);
     assert!(content(&back) == content(&local.join("0")), "what comes back is what was sent");
@@ -148,12 +148,12 @@ async fn what_is_left_over_goes_last_and_what_is_excluded_stays() {
     assert_eq!(cluster.get(0, "/stat?path=/m/target").await.0, 404);
     assert_eq!(cluster.get(0, "/stat?path=/m/empty").await.1["kind"], "directory");
 
-    // Of the other side alone, and excluded.
+    // Files that exist only at the destination, some of them excluded.
     for path in ["/m/target/mine", "/m/b/more.tmp", "/m/extra"] {
         assert_eq!(cluster.put(&cluster.admin, 0, &format!("/write?path={path}"), "x", &[]).await.0, 201);
     }
     fs::remove_dir_all(local.join("old")).expect("removed");
-    // Something is in the way, and so nothing is deleted.
+    // A conflict prevents all deletions.
     assert_eq!(cluster.post(&cluster.admin, 0, "/mkdir", &json!({"path": "/m/way"})).await.0, 201);
     write("way", "a file");
     let refused = out(&cluster, &[&["sync", text(&local), ":/m", "--delete"], &excluded[..]].concat(), 1);
@@ -169,14 +169,14 @@ async fn what_is_left_over_goes_last_and_what_is_excluded_stays() {
     for (path, status) in [("/m/old", 404), ("/m/extra", 404), ("/m/target/mine", 200), ("/m/b/more.tmp", 200)] {
         assert_eq!(cluster.get(0, &format!("/stat?path={path}")).await.0, status, "{path}");
     }
-    // Without patterns a directory goes as one, and comes back as one.
+    // Without patterns, a directory is trashed and restored as one entry.
     assert!(sync(&["--delete"]).contains(&"deleted b/more.tmp".to_owned()));
     fs::remove_dir_all(local.join("b")).expect("removed");
     assert!(sync(&["--delete"]).contains(&"deleted b/".to_owned()));
     out(&cluster, &["trash", "restore", "/m/b"], 0);
     assert_eq!(out(&cluster, &["cat", "/m/b/c"], 0), "b/c");
 
-    // The other way.
+    // From the cluster to the folder.
     let told = out(&cluster, &["sync", ":/m", text(&local), "--delete", "--exclude", "a"], 0);
     assert!(told.contains("fetched b/c\n") && !told.contains("deleted a\n"), "{told}");
     write("extra/deep/1", "x");
@@ -210,7 +210,7 @@ async fn files_are_compared_by_size_time_and_checksum() {
     set("seven", 1_100_000_000);
     assert_eq!(sent(&[]), 1, "another size");
 
-    // Inside the cluster no byte is moved.
+    // A sync within the cluster stores no new blobs.
     let disks = cluster.blobs_on_disks().len();
     let copy = |from: &str| summary(&cluster, &[from, ":/n"]);
     assert_eq!((&copy(":/m")["files"], &copy(":/m")["same"]), (&json!(1), &json!(1)));

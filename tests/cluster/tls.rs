@@ -1,4 +1,4 @@
-//! Users over TLS: certificates that hold, that do not, and that are exchanged; the command line, redirects, HTTP/2.
+//! TLS for users: valid, invalid and renewed certificates, the CLI, redirects and HTTP/2.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use tokio::net::TcpStream;
 
 use ringmaster_harness::{Cluster, PASSWORD, Port, Setup, noise, sha256, until, write_secret};
 
-/// An authority with its file.
+/// A CA and its certificate file.
 struct Authority {
     issuer: Issuer<'static, KeyPair>,
     file: PathBuf,
@@ -31,7 +31,7 @@ impl Authority {
         Self { issuer: Issuer::new(params, key), file }
     }
 
-    /// For this machine, until the first day of a year.
+    /// Issues a certificate and key for localhost that expire on 1 January of the year `until`.
     fn issue(&self, until: i32) -> (String, String) {
         let mut params = CertificateParams::new(vec!["localhost".into(), "127.0.0.1".into()]).expect("names");
         (params.not_before, params.not_after) = (rcgen::date_time_ymd(2020, 1, 1), rcgen::date_time_ymd(until, 1, 1));
@@ -40,11 +40,11 @@ impl Authority {
     }
 }
 
-/// Long after this is read.
+/// An expiry year far in the future.
 const GOOD: i32 = 2150;
 const EXPIRED: i32 = 2021;
 
-/// The files that a node reads. Each is replaced as a whole, one after the other, as programs that renew do it.
+/// Replaces the certificate and then the key of node `at`, each atomically, as renewal tools do.
 fn show(dir: &Path, at: usize, (certificate, key): &(String, String)) {
     for (name, text) in [("certificate", certificate), ("key", key)] {
         let half = dir.join(format!("{name}-{at}.half"));
@@ -53,7 +53,7 @@ fn show(dir: &Path, at: usize, (certificate, key): &(String, String)) {
     }
 }
 
-/// A cluster whose nodes serve users over TLS, with certificates of that authority. Nothing of it runs.
+/// Prepares, but does not start, a cluster whose nodes serve users with certificates from the returned CA.
 async fn prepare(nodes: usize, servers: usize, until: i32) -> (Cluster, Authority) {
     let mut cluster = Cluster::prepare(&Setup::new(nodes, servers));
     let dir = cluster.dir.path().to_owned();
@@ -92,7 +92,7 @@ fn client(authority: &Path) -> reqwest::Client {
     builder.redirect(reqwest::redirect::Policy::default()).build().expect("a client")
 }
 
-/// A person's command line, in a home of its own and on a machine that knows no authority.
+/// Runs the CLI with a temporary home directory and no system CAs.
 struct Person {
     home: tempfile::TempDir,
     urls: String,
@@ -146,7 +146,7 @@ async fn the_command_line_goes_over_https_and_a_login_keeps_the_authority() {
     assert_eq!(missing.status.code(), Some(2), "{missing:?}");
     person.runs(&[&login[..], &["--ca-file", ca]].concat());
 
-    // The tour, without naming it again.
+    // Later commands need no `--ca-file`.
     let bytes = noise(5, 3_000_000);
     fs::write(person.home.path().join("file"), &bytes).expect("written");
     person.runs(&["mkdir", "/dir"]);
@@ -163,12 +163,12 @@ async fn the_command_line_goes_over_https_and_a_login_keeps_the_authority() {
     person.runs(&["whoami"]);
     person.runs(&["rm", "/dir/copy"]);
     person.runs(&["logout"]);
-    // By the variable, with a token, without a login.
+    // `RINGMASTER_CA_FILE` with a token and no saved login.
     let mut command = person.command(&["ls", "/dir"]);
     command.env("RINGMASTER_CA_FILE", ca).env("RINGMASTER_TOKEN", &cluster.admin.token);
     assert!(command.output().expect("it runs").status.success());
 
-    // What is said to who comes without TLS, and to who brings it where there is none.
+    // The errors for HTTP at a TLS port, and for TLS at an HTTP port.
     let plain = person.urls.replace("https://", "http://");
     let output = Command::new("curl").args(["-sS", plain.split(',').next().expect("one")]).output().expect("curl runs");
     assert!(String::from_utf8_lossy(&output.stdout).contains("use https://"), "{output:?}");
@@ -176,7 +176,7 @@ async fn the_command_line_goes_over_https_and_a_login_keeps_the_authority() {
     let url = other.url(0).replace("http://", "https://");
     let said = person.fails(&["login", "admin", "--password", PASSWORD, "--url", &url]);
     assert!(said.contains("does not use TLS"), "{said}");
-    // A machine without any authority is a machine like any other for who speaks plain HTTP.
+    // Plain HTTP works without any system CAs.
     person.runs(&["login", "admin", "--password", PASSWORD, "--url", other.url(0)]);
 }
 
@@ -201,18 +201,18 @@ async fn redirects_lead_to_https_and_http2_carries_it() {
         let (answer, told) = text.rsplit_once('\n').unwrap_or_default();
         (told.to_owned(), answer.to_owned(), output)
     };
-    // curl asks for a redirect over HTTP/1.1 alone, by `Expect`. Over HTTP/2 the node takes the bytes itself.
+    // curl sends `Expect`, and is redirected, only over HTTP/1.1. Over HTTP/2 the follower handles the upload.
     for (version, begins, at) in [("--http1.1", "201 1 1.1", leader), ("--http2", "201 0 2", follower)] {
         let (told, answer, output) = put(version, &bearer, &[]);
         assert!(told.starts_with(&format!("{begins} {}/", cluster.url(at))), "{told} {answer} {output:?}");
         assert!(answer.contains(&sha256(&bytes)), "{answer}");
     }
-    // Who is refused reads why, though most of the body was not sent by then.
+    // A rejected client receives the reason, although most of its body is unsent.
     for _ in 0..5 {
         let (told, answer, output) = put("--http2", "Authorization: Bearer nonsense", &[]);
         assert!(told.starts_with("401 0 2 ") && answer.contains("unauthenticated"), "{told} {answer} {output:?}");
     }
-    // Many at once, on one connection.
+    // Concurrent requests on one connection.
     let urls: Vec<String> = (0..40).map(|_| format!("{}/read?path=/http2", cluster.url(follower))).collect();
     let mut arguments = vec!["--http2", "--parallel", "--parallel-max", "40", "--cacert", ca, "-H", &bearer];
     for url in &urls {
@@ -222,7 +222,6 @@ async fn redirects_lead_to_https_and_http2_carries_it() {
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     let whole = format!("200 2 {}", bytes.len());
     assert_eq!(text.lines().filter(|line| *line == whole).count(), urls.len(), "{text} {output:?}");
-    // A client that was given https alone sends nothing to a node that is named without.
     assert_eq!(cluster.post(&cluster.admin, follower, "/mkdir", &json!({"path": "/d"})).await.0, 201);
 }
 
@@ -239,7 +238,7 @@ async fn a_certificate_that_has_run_out_is_named_at_both_ends() {
     let text = cluster.metrics(&cluster.nodes[0]).await;
     let days = text.lines().find_map(|line| line.strip_prefix("ringmaster_tls_certificate_days ")).expect("it is told");
     assert!(days.parse::<i64>().expect("a number") < 0, "{days}");
-    // The right one is taken without a restart, and the wrong one not taken back.
+    // A valid certificate is loaded without a restart, and an expired one does not replace it.
     show(cluster.dir.path(), 0, &authority.issue(GOOD));
     cluster.wait_ready().await;
     show(cluster.dir.path(), 0, &authority.issue(EXPIRED));
@@ -263,7 +262,7 @@ async fn certificates_are_exchanged_under_load_without_a_failed_request() {
     let (ends, done, failed) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default(), Arc::<AtomicU64>::default());
     let mut load = Vec::new();
     for kept in [true, false, false, true] {
-        // With a handshake for each request, and with one for all.
+        // With and without connection reuse.
         let builder = for_users(Some(&authority.file)).expect("an authority");
         let http = builder.pool_max_idle_per_host(usize::from(kept)).build().expect("a client");
         let (url, token) = (format!("{}/read?path=/f", cluster.url(0)), cluster.admin.token.clone());
@@ -293,7 +292,7 @@ async fn certificates_are_exchanged_under_load_without_a_failed_request() {
         }
         until("another one is shown", async || reloads(&cluster).await > seen).await;
         seen = reloads(&cluster).await;
-        // What cannot be used changes nothing but what is told.
+        // An unusable certificate is reported and otherwise ignored.
         let (certificate, key) = authority.issue(GOOD);
         let broken = [("nonsense".to_owned(), key), (certificate, authority.issue(GOOD).1)];
         show(dir, 0, &broken[round % 2]);

@@ -1,4 +1,4 @@
-//! One id through the logs of all machines that have a part in a request.
+//! A request's id appears in the logs of all processes that handle it.
 
 use std::fs;
 
@@ -6,12 +6,12 @@ use futures_util::future::join_all;
 
 use ringmaster_harness::{Cluster, Setup, noise, until};
 
-/// Whether a server has something in its log about a request.
+/// Whether a file server's log mentions the request id.
 fn told(cluster: &Cluster, server: usize, id: &str) -> bool {
     cluster.servers[server].log_text().lines().any(|line| line.contains(id))
 }
 
-/// A file server writes each copy in a directory of its own first: a plain file in its place is a disk that takes nothing.
+/// Makes writes fail by replacing each server's `tmp` directory, where new copies are staged, with a file.
 async fn refuse_writes(cluster: &Cluster) {
     for server in &cluster.servers {
         let tmp = server.data.join("tmp");
@@ -39,7 +39,7 @@ async fn a_requests_id_reaches_the_file_servers() {
     let mut cluster = Cluster::prepare(&Setup::new(3, 2));
     for server in &mut cluster.servers {
         server.set_environment("RINGMASTER_LOG", "debug".to_owned());
-        // So that small copies can be done away with as large ones.
+        // Disables packs, so that the test can delete small copies as files.
         server.set_environment("RINGMASTER__STORE__PACK_BELOW", "0".to_owned());
     }
     cluster.start_all();
@@ -47,11 +47,11 @@ async fn a_requests_id_reaches_the_file_servers() {
     cluster.admin = cluster.user("admin").await;
     cluster.wait_for_servers(2).await;
     let follower = cluster.follower().await;
-    // One that goes by itself, and one that shares its calls with others.
+    // The large file is sent individually, and the small one in a batch.
     let files = [("large", noise(1, 300_000)), ("small", noise(2, 3_000))];
 
-    // Calls that fail are told. A file server that has said that it takes nothing is not called any more, so it is another
-    // time's turn where it was quicker than the upload.
+    // Failed calls are logged. A server that has reported its disk as unwritable gets no calls, so the test retries if
+    // that report precedes the upload.
     let mut turn = 0;
     until("both file servers were asked for room that they do not have", async || {
         turn += 1;
@@ -74,7 +74,7 @@ async fn a_requests_id_reaches_the_file_servers() {
     }
     cluster.wait_whole(&cluster.admin, 2).await;
 
-    // The read meets a missing copy at the primary and goes on from the other one.
+    // The read finds the primary copy missing and falls back to the backup.
     for (server, blob, _) in cluster.blobs_on_disks() {
         let path = cluster.servers[server].data.join("blobs").join(&blob[..2]).join(&blob[2..3]).join(&blob);
         fs::remove_file(path).expect("the copy goes");

@@ -1,4 +1,4 @@
-//! What was deleted, how much there is of whom, and how much there may be.
+//! The trash, usage and quotas.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ async fn what_was_deleted_comes_back_with_its_grants() {
             (&json!("directory"), &Value::Null, &json!("admin"))
         );
         assert!(entry["deleted_at"].as_str() < entry["kept_until"].as_str(), "{entry}");
-        // It is its owner's alone.
+        // Only its owner can see a trash.
         assert_eq!(cluster.get_as(&bob, other, "/trash").await.1["entries"], json!([]));
         let body = json!({"file_id": entry["file_id"]});
         assert_eq!(cluster.post(&bob, other, "/trash/restore", &body).await.0, 404);
@@ -95,7 +95,7 @@ async fn an_emptied_trash_leaves_no_byte() {
     until("no byte is left on any disk", async || cluster.blobs_on_disks().is_empty()).await;
     assert_eq!(cluster.get(1, "/usage").await.1, json!({"bytes": 0, "files": 0, "max_bytes": 0, "max_files": 0}));
 
-    // Past the trash.
+    // Permanent deletion bypasses the trash.
     assert_eq!(cluster.put(admin, 0, "/write?path=/a", "a", &[]).await.0, 201);
     assert_eq!(cluster.post(admin, 0, "/delete", &json!({"path": "/a", "permanently": true})).await.0, 204);
     assert_eq!(cluster.get(0, "/trash").await.1["entries"], json!([]));
@@ -118,12 +118,12 @@ async fn a_quota_refuses_before_the_body_has_come() {
     for node in 0..3 {
         let usage = cluster.get_as(&bob, node, "/usage").await.1;
         assert_eq!(usage, json!({"bytes": 10, "files": 1, "max_bytes": 1000, "max_files": 0}));
-        // No byte of the body is sent: it is refused all the same, and no file server has heard of it.
+        // The upload is rejected without a body, and no file server is contacted.
         for call in ["/write?path=/big", "/update?path=/a"] {
             let said = announce(&cluster, &bob, node, call, 100 << 20).await;
             assert!(said.starts_with("HTTP/1.1 507") && said.contains("quota_exceeded"), "{call} at {node}: {said}");
         }
-        // One that does not say how long it is is broken off where the room ends.
+        // An upload of unknown length is aborted when it reaches the quota.
         let pieces =
             noise(2, 3 << 20).chunks(1 << 16).map(|piece| Ok::<_, std::io::Error>(piece.to_vec())).collect::<Vec<_>>();
         let body = reqwest::Body::wrap_stream(futures_util::stream::iter(pieces));
@@ -136,12 +136,12 @@ async fn a_quota_refuses_before_the_body_has_come() {
             && cluster.servers.iter().all(|server| files_below(&server.data.join("tmp")).is_empty())
     })
     .await;
-    // What the bound allows goes on, the old version counts, and so does a copy.
+    // Writes within the quota succeed. Old versions and copies count towards it.
     assert_eq!(cluster.put(&bob, 1, "/update?path=/a", noise(3, 900), &[]).await.0, 200);
     assert_eq!(cluster.post(&bob, 1, "/copy", &json!({"path": "/a", "to": "/b"})).await.0, 507);
     assert_eq!(cluster.put(&bob, 1, "/update?path=/a", noise(4, 91), &[]).await.0, 507);
     assert_eq!(cluster.post(&bob, 1, "/versions/restore", &json!({"path": "/a", "version": 1})).await.0, 200);
-    // A bound below what there is takes nothing away and lets everything out.
+    // A quota below the current usage removes nothing and still allows deletions.
     assert_eq!(cluster.post(admin, 1, "/admin/quota", &quota(json!(1), json!(1))).await.0, 200);
     assert_eq!(cluster.put(&bob, 0, "/write?path=/c", "", &[]).await.0, 507, "one file more");
     assert_eq!(cluster.post(&bob, 0, "/delete", &json!({"path": "/a"})).await.0, 204);
@@ -149,7 +149,7 @@ async fn a_quota_refuses_before_the_body_has_come() {
     assert_eq!(cluster.post(&bob, 0, "/trash/empty", &json!({})).await.1, json!({"removed": 1, "more": false}));
     until("there is room again", async || cluster.put(&bob, 0, "/write?path=/c", "c", &[]).await.0 == 201).await;
 
-    // The policy's bound is everybody's who has no own.
+    // The policy's quota applies to users without their own.
     assert_eq!(cluster.post(admin, 0, "/admin/policy", &json!({"quota_files": 1})).await.0, 200);
     assert_eq!(cluster.put(admin, 0, "/write?path=/1", "1", &[]).await.0, 201);
     let (status, answer) = cluster.put(admin, 2, "/write?path=/2", "2", &[]).await;
@@ -169,7 +169,7 @@ async fn a_quota_refuses_before_the_body_has_come() {
     assert_eq!(cluster.get(1, "/admin/users?username=nobody").await.0, 404);
 }
 
-/// What a node says to the head of an upload alone.
+/// Sends only the head of an upload and returns the raw response.
 async fn announce(cluster: &Cluster, user: &User, node: usize, call: &str, length: u64) -> String {
     let address = cluster.url(node).strip_prefix("http://").expect("a url").to_owned();
     let mut stream = tokio::net::TcpStream::connect(&address).await.expect("it listens");

@@ -1,4 +1,4 @@
-//! What callers who are not known cost, by their bodies and their guesses; and what those who are known cost one another.
+//! Resource limits for request bodies and password guesses of unauthenticated clients, and fairness between users.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 
 use ringmaster_harness::{Cluster, DEADLINE, PASSWORD, Setup};
 
-/// What strangers may make a process larger by.
+/// Maximum memory growth of a process that unauthenticated clients may cause, in bytes.
 const MEMORY: u64 = 128 << 20;
 const ANNOUNCED: usize = 900_000;
 
@@ -19,7 +19,7 @@ fn address(cluster: &Cluster, node: usize) -> SocketAddr {
     cluster.nodes[node].ports[0].address().parse().expect("an address")
 }
 
-/// Sends a head that announces much, and so many bytes of it.
+/// Sends a request that declares a large body, and only the first `bytes` of that body.
 async fn begin(to: SocketAddr, call: &str, bearer: Option<&str>, bytes: usize) -> TcpStream {
     let mut stream = TcpStream::connect(to).await.expect("it listens");
     let bearer = bearer.map_or(String::new(), |bearer| format!("Authorization: Bearer {bearer}\r\n"));
@@ -30,7 +30,7 @@ async fn begin(to: SocketAddr, call: &str, bearer: Option<&str>, bytes: usize) -
     stream
 }
 
-/// The status and the code of the answer.
+/// Reads a response and returns its status and error code.
 async fn answer(stream: &mut TcpStream) -> (u16, Value) {
     let mut told = Vec::new();
     let reading = async {
@@ -60,7 +60,7 @@ async fn no_more_of_a_body_is_read_than_a_login_has_before_its_sender_is_known()
     for (call, bearer, status, code) in [
         ("/login", None, 413, "too_large"),
         ("/signup", None, 413, "too_large"),
-        // Not even of who is known: these calls have little to say.
+        // These small requests have the same limit for authenticated clients.
         ("/login", Some(cluster.admin.token.as_str()), 413, "too_large"),
         ("/mkdir", Some("0123456789abcdef"), 401, "unauthenticated"),
         ("/admin/policy", Some("0123456789abcdef"), 401, "unauthenticated"),
@@ -69,12 +69,12 @@ async fn no_more_of_a_body_is_read_than_a_login_has_before_its_sender_is_known()
         let mut stream = begin(to, call, bearer, 20_000).await;
         assert_eq!(answer(&mut stream).await, (status, json!(code)), "{call} as {bearer:?}");
     }
-    // Nobody waits for a body whose sender has nothing to show.
+    // A request without credentials is rejected without waiting for its body.
     for call in ["/mkdir", "/share", "/admin/members", "/admin/join-token"] {
         let mut stream = begin(to, call, None, 0).await;
         assert_eq!(answer(&mut stream).await, (401, json!("unauthenticated")), "{call}");
     }
-    // Who is known is heard to the end.
+    // An authenticated client's body is read completely.
     let mut stream = begin(to, "/mkdir", Some(&cluster.admin.token), 20_000).await;
     stream.write_all("a".repeat(ANNOUNCED - 20_002).as_bytes()).await.expect("it is taken");
     stream.write_all(b"\"}").await.expect("it is taken");
@@ -106,7 +106,7 @@ async fn unfinished_requests_share_a_budget_and_the_rest_is_told_to_come_back() 
     let sending = (0..6).map(|_| begin(to, "/mkdir", Some(token), 890_000));
     let mut held = futures_util::future::join_all(sending).await;
     let answers = held.iter_mut().map(answer);
-    // Four of them fit; the others are told at once, and those four when they have kept us waiting for too long.
+    // Four requests fit the budget and later time out. The others are rejected at once.
     let answers = futures_util::future::join_all(answers).await;
     assert!(answers.contains(&(503, json!("overloaded"))), "{answers:?}");
     assert_eq!(cluster.metric(0, "ringmaster_unfinished_bytes").await, 0);
@@ -114,7 +114,7 @@ async fn unfinished_requests_share_a_budget_and_the_rest_is_told_to_come_back() 
     assert_eq!(status, 201, "{said}");
 }
 
-/// A caller from one of this machine's many addresses.
+/// A client that connects from this loopback address.
 fn from(address: [u8; 4]) -> reqwest::Client {
     let client = ringmaster::trust::http().local_address(IpAddr::from(address)).timeout(DEADLINE);
     client.build().expect("a client")
@@ -131,7 +131,7 @@ async fn log_in(http: &reqwest::Client, url: &str, name: &str, password: &str) -
 async fn who_guesses_waits_longer_each_time_and_the_owner_never() {
     let cluster = Cluster::start(1, 1).await;
     let url = cluster.url(0);
-    // From here she has logged in before.
+    // The user logs in from the default address, which becomes known.
     cluster.user("anna").await;
     let (guesser, other) = (from([127, 0, 0, 9]), from([127, 0, 0, 10]));
     let mut wrong = 0;
@@ -143,7 +143,7 @@ async fn who_guesses_waits_longer_each_time_and_the_owner_never() {
         }
         assert!(wrong <= 11, "nobody slows the guesser down");
     };
-    // The account waits, wherever the next guess comes from, and whether the password is right.
+    // The account is throttled at other unknown addresses too, even with the right password.
     assert_eq!(log_in(&other, url, "anna", PASSWORD).await.0, StatusCode::TOO_MANY_REQUESTS);
     assert_eq!(log_in(&cluster.http, url, "anna", PASSWORD).await.0, StatusCode::OK);
     // An account that does not exist is limited in the same way.
@@ -196,7 +196,7 @@ async fn guessers_take_no_memory_and_a_right_login_comes_through() {
     assert!(grown < MEMORY, "{grown} bytes");
 }
 
-/// Ten writers and readers of one user against a thousand listings of another, who has much to list.
+/// One user runs ten writers and readers while another sends a thousand large listings.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flood_of_listings_is_shed_and_the_rest_goes_on() {
     let cluster = Cluster::set_up(Setup::new(1, 1).with("RINGMASTER__SHEDDING__LISTINGS", "4")).await;
@@ -240,7 +240,7 @@ async fn a_flood_of_listings_is_shed_and_the_rest_goes_on() {
     }
 }
 
-/// One user has forty listings in hand at all times, of eight that a node takes. Another one looks at a page now and then.
+/// One user keeps 40 listings in flight against a limit of eight, while another lists occasionally.
 #[tokio::test(flavor = "multi_thread")]
 async fn who_takes_all_places_of_a_class_leaves_some_to_others() {
     let cluster = Cluster::set_up(Setup::new(1, 1).with("RINGMASTER__SHEDDING__LISTINGS", "8")).await;

@@ -1,4 +1,4 @@
-//! A disk that refuses every write while its server lives.
+//! A running file server whose disk rejects every write.
 
 use std::fs;
 use std::process::Command;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::detection::quick;
 use ringmaster_harness::{Cluster, noise, until};
 
-/// Has the disk of a server refuse new copies: where they begin is a plain file. No right of root's passes that by.
+/// Makes writes fail by replacing the server's `tmp` directory with a file. Unlike permissions, this also stops root.
 fn refuse(cluster: &Cluster, server: usize) {
     let tmp = cluster.servers[server].data.join("tmp");
     // An upload that has just ended may leave its files a moment longer.
@@ -27,7 +27,7 @@ fn mend(cluster: &Cluster, server: usize) {
     fs::create_dir(&tmp).expect("the directory is back");
 }
 
-/// What a node's `/ring` says of a server.
+/// A server's entry in a node's `/ring`.
 async fn row(cluster: &Cluster, node: usize, server: usize) -> Value {
     let ring = cluster.get(node, "/ring").await.1;
     let url = cluster.servers[server].url.as_str();
@@ -51,14 +51,14 @@ async fn uploads_go_on_past_a_disk_that_refuses_and_it_is_taken_back_by_itself()
     let id = row(&cluster, 0, 1).await["server_id"].as_u64().expect("an id");
     refuse(&cluster, 1);
 
-    // Whoever comes first finds out, and waits until the directory knows.
+    // The first upload hits the fault, and waits until the directory knows of it.
     let follower = cluster.follower().await;
     let start = Instant::now();
     let (status, stat) = cluster.put(&cluster.admin, follower, "/write?path=/first", noise(2, 100_000), &[]).await;
     let first = start.elapsed();
     assert_eq!((status, stat["replicas"].as_array().map(Vec::len)), (201, Some(1)), "{stat}");
     assert!(first < Duration::from_secs(8), "the first upload took {first:?}");
-    // Nobody else waits: the quickest of some, since a pause of the machine is not what this is about.
+    // Later uploads do not wait. The fastest of several is used, to ignore stalls of the machine.
     let mut quickest = Duration::MAX;
     for turn in 0..9 {
         let start = Instant::now();
@@ -88,7 +88,7 @@ async fn uploads_go_on_past_a_disk_that_refuses_and_it_is_taken_back_by_itself()
     assert_eq!(status, 507, "{said}");
     let why = format!("file server {id} cannot write");
     assert!(said["detail"].as_str().is_some_and(|detail| detail.contains(&why)), "{said}");
-    // What is on it is served, with its own bytes, where the other one is not there.
+    // Existing files remain readable.
     assert_eq!(cluster.read(&cluster.admin, follower, "/old").await.as_ref(), Ok(&old));
 
     mend(&cluster, 1);

@@ -1,4 +1,4 @@
-//! The leader dies at random moments of everything that it does for the file servers.
+//! Kills the leader at random moments of its background work on file servers.
 
 use std::path::Path;
 use std::process::Command;
@@ -15,7 +15,7 @@ fn kills() -> u64 {
     std::env::var("RINGMASTER_TEST_LEADER_KILLS").ok().and_then(|kills| kills.parse().ok()).unwrap_or(10)
 }
 
-/// An admin's call, repeated until some node takes it.
+/// Posts as the admin until some node accepts the request.
 async fn insist(cluster: &Cluster, call: &str, body: Value) {
     until(&format!("{call} {body} is taken"), async || {
         for at in (0..cluster.nodes.len()).filter(|at| cluster.nodes[*at].is_started()) {
@@ -49,7 +49,7 @@ async fn the_leader_is_killed_at_random_moments_of_detection_repair_garbage_drai
                 }
             },
             2 => {
-                // One at a time: two that leave and one that is dead would leave no room for anybody.
+                // Drains one server at a time: with two draining and one dead, too few would remain.
                 let row = cluster.ring_row(dice.pick(5)).await;
                 let ring = cluster.get(cluster.leader().await, "/ring").await.1;
                 let draining =
@@ -96,7 +96,7 @@ async fn the_leader_is_killed_at_random_moments_of_detection_repair_garbage_drai
     expect_clean(&mut cluster).await;
 }
 
-/// Stops the cluster and has `ringmaster verify` look into each directory node's data.
+/// Stops the cluster and asserts that `ringmaster verify` finds no violations on any directory node.
 pub(crate) async fn expect_clean(cluster: &mut Cluster) {
     cluster.kill_all();
     for node in &cluster.nodes {

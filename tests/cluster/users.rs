@@ -1,4 +1,4 @@
-//! What an admin does with other accounts, at all nodes at once and whoever leads.
+//! User administration across nodes and leader changes.
 
 use serde_json::{Value, json};
 
@@ -31,7 +31,7 @@ async fn an_added_user_sets_a_password_by_the_code_and_so_does_one_who_forgot_it
     let by_code = json!({"username": "eve", "password": code.to_lowercase(), "new_password": PASSWORD});
     let (status, first) = login(&cluster, 1, &by_code).await;
     assert_eq!(status, 200, "{first}");
-    // The answer was lost: the same again is a login.
+    // A retry after a lost response acts as a normal login.
     assert_eq!(login(&cluster, 2, &by_code).await.0, 200);
     let other = json!({"username": "eve", "password": code, "new_password": "another password"});
     assert_eq!(login(&cluster, 2, &other).await.0, 401, "the code is used up");
@@ -95,7 +95,7 @@ async fn what_a_removed_user_had_is_handed_over_though_leaders_die() {
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
     let node = (leader + 1) % 3;
-    // Hers at once, and his no more.
+    // The heir gains access and the removed user loses it immediately.
     assert_eq!(cluster.get_as(&bob, node, "/usage").await.0, 401);
     until("the heir reads a file", async || {
         cluster.read(&eve, node, "/bob/d3/file-3").await == Ok(b"bytes 3".to_vec())
@@ -119,7 +119,7 @@ async fn what_a_removed_user_had_is_handed_over_though_leaders_die() {
     let delete = json!({"path": "/bob", "recursive": true, "permanently": true});
     assert_eq!(cluster.insist(&eve, node, "/delete", &delete).await.0, 204, "it is all hers to remove");
 
-    // By hand, and to the admin's trash.
+    // Removal with the CLI, which moves the files to the admin's trash.
     out(&cluster, Some(&cluster.admin), &["users", "add", "carl"], 0);
     let gone = async || out(&cluster, Some(&cluster.admin), &["users"], 0);
     assert!(gone().await.contains("carl"));
@@ -180,7 +180,7 @@ async fn the_audit_tells_who_did_what() {
     assert!(shown.contains("account.set") && shown.contains("disabled=true"), "{shown}");
     let carl = cluster.user("carl").await;
     assert_eq!(cluster.get_as(&carl, 0, "/admin/audit").await.0, 403);
-    // Whichever leads by then.
+    // Checks every node, because the leader may have changed.
     let told = |node: &ringmaster_harness::Process| node.log_text().contains("audit log head");
     until("a leader logs the head", async || cluster.nodes.iter().any(told)).await;
 }

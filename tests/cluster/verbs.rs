@@ -1,4 +1,4 @@
-//! Copies, old versions, the trash and quotas as the command line has them.
+//! The CLI commands for copies, versions, the trash and quotas.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -23,7 +23,7 @@ async fn a_tree_is_copied_and_what_cannot_be_is_passed_over() {
     assert_eq!(cluster.post(admin, 0, "/mkdir", &json!({"path": "/a/empty"})).await.0, 201);
     let disks = cluster.blobs_on_disks();
 
-    // One file: under a new name, and into a directory under its own.
+    // A single file is copied to a new name, and into a directory.
     assert_eq!(out(&cluster, &["cp", "/top", "/again"], 0), "");
     assert_eq!(out(&cluster, &["cp", "/top", "/a"], 0), "");
     assert_eq!(out(&cluster, &["cp", "/top", "/new/"], 0), "");
@@ -43,7 +43,7 @@ async fn a_tree_is_copied_and_what_cannot_be_is_passed_over() {
     assert_eq!(cluster.get(0, "/stat?path=/b/empty").await.1["kind"], "directory");
     assert_eq!(cluster.blobs_on_disks(), disks, "no byte was moved");
 
-    // Once more, into the same place: what is there is left alone and named, and the rest is copied.
+    // A second copy to the same place reports and skips existing files, and copies the rest.
     assert_eq!(cluster.put(admin, 0, "/update?path=/b/1", "mine", &[]).await.0, 200);
     assert_eq!(cluster.put(admin, 0, "/write?path=/a/b/c/4", "four", &[]).await.0, 201);
     assert_eq!(cluster.put(admin, 0, "/write?path=/place/a/1", "mine", &[]).await.0, 201);
@@ -58,7 +58,7 @@ async fn a_tree_is_copied_and_what_cannot_be_is_passed_over() {
     assert_eq!(serde_json::from_str::<Value>(&json).expect("JSON")["path"], "/json");
 }
 
-/// A tree that was sent or fetched before: only what differs goes over the network, and gets a new version.
+/// Only changed files are transferred and get a new version.
 #[tokio::test(flavor = "multi_thread")]
 async fn of_a_tree_that_is_there_only_what_differs_is_sent_or_fetched() {
     let cluster = Cluster::start(1, 2).await;
@@ -127,7 +127,7 @@ async fn the_trash_is_listed_searched_and_emptied() {
     let listed = out(&cluster, &["trash"], 0);
     assert!(listed.starts_with("ID") && listed.lines().count() == 4 && listed.contains("/d"), "{listed}");
 
-    // Of two that had this path the one that was deleted last comes back.
+    // If two entries have this path, the most recently deleted is restored.
     assert_eq!(out(&cluster, &["trash", "restore", "/a"], 0), "/a\n");
     assert_eq!(out(&cluster, &["cat", "/a"], 0), "second");
     let refused = out(&cluster, &["trash", "restore", "/a"], 1);
@@ -155,7 +155,7 @@ async fn the_trash_is_listed_searched_and_emptied() {
     );
     out(&cluster, &["rm", "--permanently", "/older"], 0);
     assert_eq!(out(&cluster, &["trash"], 0), "");
-    // More than one call takes.
+    // More entries than one request removes.
     for at in 0..130 {
         let call = format!("/write?path=/many/{at}");
         assert_eq!(cluster.put(admin, 0, &call, "x", &[]).await.0, 201);
@@ -209,8 +209,7 @@ async fn parts_are_written_locks_renewed_and_json_tells_of_each_file() {
     assert!(out(&cluster, &["renew", token.trim()], 1).contains("hint: "));
 }
 
-/// The exit code of a command whose standard input and outputs are a terminal, and what it has shown there. `answer` is typed
-/// when it has shown `asked`.
+/// Runs a command on a pseudo-terminal and types `input` once `prompt` appears. Returns the exit code and the output.
 pub(crate) fn at_a_terminal(cluster: &Cluster, arguments: &[&str], asked: &str, answer: &str) -> (i32, String) {
     const SCRIPT: &str = r#"
 import os, pty, sys
@@ -253,7 +252,7 @@ async fn what_there_is_and_may_be_is_shown_and_set() {
     assert_eq!(out(&cluster, &["du"], 0), "5 B used (no quota)\n1 file (no limit)\n");
     let set = out(&cluster, &["quota", "admin", "--bytes", "10G"], 0);
     assert_eq!(set, "5 B used (quota: 10 GiB)\n1 file (no limit)\n");
-    // The other bound stays as it is.
+    // The other limit is unchanged.
     let set = out(&cluster, &["quota", "admin", "--files", "1"], 0);
     assert_eq!(set, "5 B used (quota: 10 GiB)\n1 file (limit: 1)\n");
     assert_eq!((out(&cluster, &["du"], 0), out(&cluster, &["quota", "admin"], 0)), (set.clone(), set));

@@ -1,4 +1,4 @@
-//! What files were, and copies: through every node, and with the leader gone in between.
+//! Old versions and server-side copies, through every node and across leader failures.
 
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
@@ -17,7 +17,7 @@ fn header(answer: &Response, name: &str) -> String {
     answer.headers().get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned()
 }
 
-/// Each version with whether it is kept for a time only.
+/// Each version number, and whether that version expires.
 fn listed(page: &Value) -> Vec<(u64, bool)> {
     let versions = page["versions"].as_array().unwrap_or_else(|| panic!("versions: {page}"));
     let row = |row: &Value| (row["version"].as_u64().expect("a version"), row["kept_until"].is_string());
@@ -76,7 +76,7 @@ async fn an_old_version_is_read_and_comes_back_through_every_node() {
 
     let back = |version: u64| json!({"path": "/a", "version": version});
     for node in 0..3 {
-        // What was there before is the fourth version and so on; each time another one comes back.
+        // Each node restores a different version, which becomes version 4, 5 and so on.
         let (status, stat) = cluster.post(admin, node, "/versions/restore", &back(1 + node as u64)).await;
         assert_eq!((status, &stat["version"]), (200, &json!(4 + node)), "{stat}");
         let texts = ["the first", "the second", "the third"];
@@ -125,7 +125,7 @@ async fn a_copy_moves_no_byte_and_outlives_the_original() {
         let (status, answer) = cluster.post(admin, node, "/copy", &json!({"path": "/x", "to": "/y"})).await;
         assert_eq!((status, &answer["code"]), (400, &json!("invalid_request")), "a directory: {answer}");
     }
-    // Into another's tree only with a grant there.
+    // Copying into another user's tree needs a grant there.
     let into = json!({"owner": "admin", "path": "/large", "to": "/x/bobs", "to_owner": "admin"});
     assert_eq!(cluster.post(&bob, 1, "/copy", &into).await.0, 404, "bob sees nothing of /x");
     let grant = json!({"path": "/x", "username": "bob", "permission": "write"});
@@ -146,7 +146,7 @@ async fn a_copy_moves_no_byte_and_outlives_the_original() {
         assert!(cluster.read(admin, node, "/x/1").await.as_deref() == Ok(&large[..]), "at node {node}");
         assert!(cluster.read(&bob, node, "/mine/2").await.as_deref() == Ok(&large[..]), "at node {node}");
     }
-    // With the last name the bytes go.
+    // Deleting the last reference erases the data.
     let all = |path: &str| json!({"path": path, "permanently": true, "recursive": true});
     assert_eq!(cluster.post(&bob, 0, "/delete", &all("/mine")).await.0, 204);
     assert_eq!(cluster.post(admin, 0, "/delete", &all("/x")).await.0, 204);
@@ -154,7 +154,7 @@ async fn a_copy_moves_no_byte_and_outlives_the_original() {
     assert_eq!(usage(&bob).await["bytes"], 0);
 }
 
-/// One key, one effect and one answer, under whichever leader.
+/// An idempotency key has one effect and one response under any leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_repeat_under_the_next_leader_has_the_same_answer() {
     let mut cluster = Cluster::start(3, 2).await;
@@ -189,7 +189,7 @@ async fn a_repeat_under_the_next_leader_has_the_same_answer() {
     for node in (0..3).filter(|node| *node != leader) {
         for (at, (call, body, expected)) in calls.iter().enumerate() {
             let again = keyed(&cluster, node, call, body, &format!("key-{at}")).await;
-            // Of what an admin set, what holds now is told.
+            // A retried admin call returns the current settings.
             let fields = if call.starts_with("/admin") { json!({"max_files": 100}) } else { answers[at].clone() };
             assert_eq!(again.0, *expected, "{call} at node {node}");
             for (name, value) in fields.as_object().expect("fields") {
@@ -201,12 +201,12 @@ async fn a_repeat_under_the_next_leader_has_the_same_answer() {
     }
     let node = cluster.leader().await;
     assert_eq!(listed(&cluster.get(node, "/versions?path=/a").await.1).len(), 3, "it came back once");
-    // What the trash held is counted until the reaper has come past.
+    // Entries removed from the trash count until they are reaped.
     until("/a, /copied and /gone are left", async || cluster.get(node, "/usage").await.1["files"] == 3).await;
     assert_eq!(cluster.get(node, "/trash").await.1["entries"], json!([]));
 }
 
-/// Changes go on while the leader is killed; each is repeated under its key until it has an answer.
+/// The leader is killed during changes. Each change is retried with its idempotency key until it gets a response.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_dies_in_between_loses_no_change_and_doubles_none() {
     const ROUNDS: u64 = 30;
@@ -227,7 +227,7 @@ async fn a_leader_that_dies_in_between_loses_no_change_and_doubles_none() {
             }
             _ => None,
         };
-        // The older of the two comes back, so that they take turns.
+        // Restores the older version, so that the two contents alternate.
         let body = json!({"path": "/a", "version": round + 1});
         let (status, stat) = cluster.insist(&admin, node, "/versions/restore", &body).await;
         assert_eq!((status, &stat["version"]), (200, &json!(round + 3)), "{stat}");
@@ -253,7 +253,7 @@ async fn a_leader_that_dies_in_between_loses_no_change_and_doubles_none() {
             assert_eq!(read, Ok(text.as_bytes().to_vec()), "round {round}");
         }
     }
-    // Everything goes, and with it each byte.
+    // Deleting everything erases all blobs.
     for path in ["/a", "/t", "/copies"] {
         let body = json!({"path": path, "recursive": true});
         assert_eq!(cluster.insist(&admin, 0, "/delete", &body).await.0, 204);

@@ -1,4 +1,4 @@
-//! Pages that must not lag behind the code, or lead nowhere.
+//! Checks that the documentation matches the code and has no broken links.
 
 use std::path::Path;
 
@@ -41,7 +41,7 @@ fn the_reference_lists_exactly_the_keys_that_are_known() {
     assert!(listed == reference(), "put this between the page's two marks:\n\n{}", reference());
 }
 
-/// The name by which a heading is linked to, as GitHub makes it.
+/// The anchor that GitHub generates for a heading.
 fn anchor(heading: &str) -> String {
     let kept = heading.trim().chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));
     kept.collect::<String>().to_lowercase().replace(' ', "-")
@@ -136,7 +136,7 @@ fn every_injected_bug_is_injected_and_names_its_test() {
         let mut cells = rows.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
         let row = cells.find(|(bugs, _)| bugs.contains(&format!("`{bug}`")));
         let (_, test) = row.unwrap_or_else(|| panic!("docs/develop/testing.md has no row for the bug {bug}"));
-        // `what_the_pages_name_is_there` checks that the function exists.
+        // `documented_paths_and_functions_exist` checks that the function exists.
         let is_function = |quoted: &str| quoted.contains("tests/") && quoted.contains(".rs::");
         assert!(test.split('`').any(is_function), "the row for {bug} names no test function: {test}");
         let is_injected = tests.contains(&format!("::{bug:?},")) || tests.contains(&format!("PLANT\", \"{bug}\""));

@@ -1,4 +1,4 @@
-//! Nodes that have applied the same log hold the same bytes, however they came by them.
+//! Nodes at the same log index hold identical state, whether they reached it by log or by snapshot.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 
 use ringmaster_harness::{Cluster, Process, Setup, until};
 
-/// How often the cluster is started again because an entry came in the moment in which it was killed.
+/// Maximum attempts to stop all nodes at one index. An entry that arrives during the kill forces another.
 const ATTEMPTS: usize = 10;
 
-/// Kills the cluster and compares what its started directory nodes have at one index. Afterwards nothing runs.
+/// Kills the cluster and compares the states of its started nodes at one index. The cluster stays stopped.
 pub(crate) async fn expect_same_state(cluster: &mut Cluster) {
     let nodes: Vec<usize> = (0..cluster.nodes.len()).filter(|at| cluster.nodes[*at].is_started()).collect();
     for _ in 0..ATTEMPTS {
@@ -40,7 +40,7 @@ pub(crate) async fn expect_same_state(cluster: &mut Cluster) {
             println!("{} nodes have one state: {first}", nodes.len());
             return;
         }
-        // One of them was killed in the middle of something.
+        // The nodes stopped at different indexes.
         nodes.iter().for_each(|node| cluster.nodes[*node].start());
         cluster.servers.iter_mut().for_each(Process::start);
         cluster.wait_ready().await;
@@ -48,7 +48,7 @@ pub(crate) async fn expect_same_state(cluster: &mut Cluster) {
     panic!("the nodes were killed {ATTEMPTS} times and never at one index");
 }
 
-/// What `ringmaster verify` says about the data of a node that does not run.
+/// The `ringmaster verify` report of a stopped node.
 fn verify(data: &Path) -> Value {
     let output = Command::new(env!("CARGO_BIN_EXE_ringmaster")).args(["--json", "verify"]).arg(data).output();
     let output = output.expect("the binary runs");
@@ -56,7 +56,7 @@ fn verify(data: &Path) -> Value {
     serde_json::from_str(&said).unwrap_or_else(|_| panic!("{}: {said}{error}", data.display()))
 }
 
-/// The data of a node that does not run is one whole state, which keeps every invariant.
+/// Asserts that a stopped node's state satisfies every invariant.
 #[track_caller]
 pub(crate) fn expect_sound(data: &Path) {
     let report = verify(data);
@@ -90,7 +90,7 @@ async fn equal_logs_leave_equal_bytes_on_every_node() {
     expect_same_state(&mut cluster).await;
 }
 
-/// Many more changes than a log keeps.
+/// Far more changes than the log retains.
 const MISSED: usize = 960;
 const WRITERS: usize = 32;
 

@@ -1,4 +1,4 @@
-//! A cluster whose directory nodes each have an island of their own, and what is asked of it while it is cut apart.
+//! A cluster with each directory node in its own network namespace, and assertions for partitions.
 
 use std::time::{Duration, Instant};
 
@@ -13,23 +13,23 @@ use ringmaster_harness::{Cluster, Setup, until};
 /// Longer than a node ever holds a request.
 const ANSWER: Duration = Duration::from_secs(11);
 
-/// Of the nodes of a cluster that gets more. Elections still have the time that they need.
+/// The sync delay in clusters with spare nodes. It leaves enough time for elections.
 const SYNC_DELAY: (&str, &str) = ("RINGMASTER__RAFT__SYNC_DELAY", "50ms");
 
-/// File servers and clients are on the mainland and reach every node, unless that is cut as well.
+/// File servers and clients run in the host namespace, and reach every node unless that link is cut too.
 pub(crate) struct Archipelago {
     pub(crate) cluster: Cluster,
     pub(crate) islands: Islands,
 }
 
 impl Archipelago {
-    /// `nodes` of them form the cluster; `spares` have their island and configuration, and are not started. With spares
-    /// all disks are slow, so that a change of who takes part lasts long enough for an accident in its middle.
+    /// Starts `nodes` members and prepares `spares` more without starting them. With spares all syncs are delayed, so
+    /// that a membership change lasts long enough to inject a fault.
     pub(crate) async fn rise(nodes: usize, spares: usize) -> Option<Self> {
         Self::rise_with(Setup::new(nodes, 2), spares).await
     }
 
-    /// Like [`Self::rise`], with the given size and settings.
+    /// Like `start`, with the given size and settings.
     pub(crate) async fn rise_with(setup: Setup, spares: usize) -> Option<Self> {
         let nodes = setup.nodes;
         let islands = Islands::rise(nodes + spares)?;
@@ -53,13 +53,13 @@ impl Archipelago {
         Some(Self { cluster, islands })
     }
 
-    /// The positions of the nodes that run, but for some.
+    /// The indexes of the running nodes that are not in `selected`.
     pub(crate) fn all_but(&self, some: &[usize]) -> Vec<usize> {
         let nodes = self.cluster.nodes.iter().enumerate();
         nodes.filter(|(at, node)| node.is_started() && !some.contains(at)).map(|(at, _)| at).collect()
     }
 
-    /// The position of the leader that all nodes of a side see.
+    /// Waits until all nodes of `side` agree on a leader, and returns its index.
     pub(crate) async fn leader_of(&self, side: &[usize]) -> usize {
         let mut leader = 0;
         until("the nodes of one side agree on a leader", async || {
@@ -74,20 +74,20 @@ impl Archipelago {
         leader
     }
 
-    /// Cuts some nodes off from all the others, not from the mainland.
+    /// Cuts the `selected` nodes off from the other nodes, but not from clients and file servers.
     pub(crate) fn strand(&self, some: &[usize]) {
         let all: Vec<usize> = (0..self.cluster.nodes.len()).filter(|at| !some.contains(at)).collect();
         self.islands.part(some, &all);
     }
 
-    /// What `from` sends to other nodes is lost.
+    /// Drops the packets from node `from` to the other nodes.
     pub(crate) fn unheard(&self, from: usize) {
         for to in (0..self.cluster.nodes.len()).filter(|to| *to != from) {
             self.islands.mute(Place::Island(from), Place::Island(to));
         }
     }
 
-    /// What other nodes send to `to` is lost.
+    /// Drops the packets from the other nodes to node `to`.
     pub(crate) fn deaf(&self, to: usize) {
         for from in (0..self.cluster.nodes.len()).filter(|from| *from != to) {
             self.islands.mute(Place::Island(from), Place::Island(to));
@@ -100,7 +100,7 @@ impl Archipelago {
         asked.is_ok_and(|answer| answer.status().is_success())
     }
 
-    /// Waits until these nodes say so of themselves.
+    /// Waits until `/readyz` of each of these nodes matches `ready`.
     pub(crate) async fn wait_ready(&self, nodes: &[usize], ready: bool) {
         for node in nodes {
             until(&format!("node {} is {}ready", node + 1, if ready { "" } else { "not " }), async || {
@@ -110,7 +110,7 @@ impl Archipelago {
         }
     }
 
-    /// One request, without a client's retries. Status 0 says that there was no answer.
+    /// Sends a request without retries. Returns the status, which is 0 without a response, and the latency.
     async fn ask(&self, node: usize, call: &str, body: Option<Value>) -> (u16, Duration) {
         let url = format!("{}{call}", self.cluster.url(node));
         let request = match body {
@@ -122,7 +122,7 @@ impl Archipelago {
         (answer.map_or(0, |answer| answer.status().as_u16()), begun.elapsed())
     }
 
-    /// Makes a directory through the nodes of a side until one of them has done it.
+    /// Creates a directory, trying the nodes of `side` until one succeeds.
     pub(crate) async fn insist(&self, side: &[usize], path: &str) {
         until(&format!("{path} is made"), async || {
             for node in side {
@@ -135,8 +135,8 @@ impl Archipelago {
         .await;
     }
 
-    /// The minority acknowledges nothing and is not stale: what the majority has acknowledged before is there, or there is
-    /// no answer. Each answer comes soon; the slowest is told.
+    /// Commits a change in the majority, then asserts that the minority rejects reads and writes with 503 or 504.
+    /// Returns the longest latency.
     pub(crate) async fn nothing_from(&self, minority: &[usize], majority: &[usize], label: &str) -> Duration {
         let witness = format!("/witness-{label}");
         self.insist(majority, &witness).await;
@@ -155,7 +155,7 @@ impl Archipelago {
         slowest
     }
 
-    /// The clients get on and stop, what they were told can be explained, and the nodes have one state.
+    /// Waits for progress and stops the clients. Asserts that their history is valid and that the nodes' states match.
     pub(crate) async fn end_well(mut self, work: Work, label: &str) -> Report {
         work.goes_on().await;
         let report = work.end(&self.cluster).await;

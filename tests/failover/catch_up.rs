@@ -1,8 +1,8 @@
-//! A node that was away for so long that the log it lacks is gone gets a snapshot, whatever dies on the way.
+//! A node whose missing log entries were purged catches up by snapshot, despite crashes.
 //!
-//! Sender and receiver are killed in turn, at random shares of the transfer, of its installation and of what follows. At
-//! no time may a node have anything but one whole state: `ringmaster verify` finds all invariants kept, and at one index
-//! all nodes have the same state to the byte.
+//! The sender and the receiver are killed in turn, at random points of the transfer, the installation and the catch-up.
+//! Every state must stay consistent: `ringmaster verify` finds no violations, and nodes at the same index are
+//! identical.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use ringmaster_harness::{Cluster, DEADLINE, Setup, files_below, until};
 
 const CLIENTS: usize = 4;
 
-/// How far the test goes. `RINGMASTER_TEST_ENTRIES=300000 RINGMASTER_TEST_TRANSFER_KILLS=20` is the full size.
+/// `RINGMASTER_TEST_ENTRIES=300000 RINGMASTER_TEST_TRANSFER_KILLS=20` is the full size.
 struct Size {
     entries: u64,
     kills: u64,
@@ -30,12 +30,12 @@ impl Size {
     fn of_this_run() -> Self {
         let entries = from_environment("RINGMASTER_TEST_ENTRIES").unwrap_or(3_000);
         let kills = from_environment("RINGMASTER_TEST_TRANSFER_KILLS").unwrap_or(4);
-        // Several snapshots in a node's absence, and a log that holds a small part of it.
+        // Several snapshots are taken while the node is down, and the log retains little of that period.
         Self { entries, kills, snapshot_after: entries / 6 }
     }
 }
 
-/// Fails where nothing has moved for a long time, however slow the machine is.
+/// Panics if a counter stops changing for a long time. Unlike a total deadline, this tolerates slow machines.
 struct Movement {
     what: &'static str,
     last: Option<u64>,
@@ -56,8 +56,8 @@ impl Movement {
     }
 }
 
-/// Makes directories with long names that do not compress, the cheapest changes that leave something in the state, until so
-/// many more are applied. At nodes that run; what fails is repeated.
+/// Commits at least `count` more changes at the leader. They create directories with long incompressible names, the
+/// cheapest way to grow the state.
 async fn make_entries(cluster: &Cluster, count: u64) {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     const WRITERS: usize = 24;
@@ -108,14 +108,14 @@ fn names(dir: &Path) -> Vec<String> {
     names.filter_map(|name| name.into_string().ok()).collect()
 }
 
-/// The bytes of the newest snapshot that a node keeps.
+/// The size of a node's newest snapshot.
 fn snapshot_bytes(data: &Path) -> u64 {
     let whole = |name: &String| name.starts_with(|first: char| first.is_ascii_digit());
     let newest = names(&data.join("snapshots")).into_iter().filter(whole).max();
     newest.map_or(0, |name| bytes_below(&data.join("snapshots").join(name).join("db")))
 }
 
-/// Polls so often that a moment of a transfer is not missed. False where it did not come in time.
+/// Polls every millisecond, so that short phases of a transfer are not missed. Returns `false` on timeout.
 async fn moment(patience: Duration, mut holds: impl AsyncFnMut() -> bool) -> bool {
     let start = Instant::now();
     while !holds().await {
@@ -142,13 +142,13 @@ impl Trial {
         self.cluster.metric(node, "ringmaster_raft_applied_index").await
     }
 
-    /// Kills the node, and has the others go on until the log that it lacks is gone from both.
+    /// Kills the lagging node, and writes until both others have purged the entries that it lacks.
     async fn send_away(&mut self, entries: u64) {
         let had = self.applied(self.away).await;
         self.cluster.nodes[self.away].kill();
         make_entries(&self.cluster, entries).await;
         let others: Vec<usize> = (0..3).filter(|node| *node != self.away).collect();
-        // The leader takes no snapshot while somebody is busy with the last one.
+        // The leader takes no snapshot while the previous one is in use.
         let start = Instant::now();
         while start.elapsed() < DEADLINE {
             let mut gone = true;
@@ -163,8 +163,8 @@ impl Trial {
         panic!("the log is not purged");
     }
 
-    /// Waits for the share (in percent) of a transfer; above a hundred, for its installation. False where the node was
-    /// quicker than we are.
+    /// Waits until `share` percent of a snapshot has arrived, or for its installation if `share` exceeds 100. Returns
+    /// `false` if that moment was missed.
     async fn wait_for(&self, share: u64, leader: usize) -> bool {
         let (from, to) = (self.cluster.nodes[leader].data.clone(), self.cluster.nodes[self.away].data.clone());
         let before = names(&to.join("state"));
@@ -190,7 +190,7 @@ impl Trial {
         false
     }
 
-    /// Of a transfer that broke off, how much is there and how much there would have been. Nothing where it is over.
+    /// The received and total bytes of an interrupted transfer, or `None` if there is none.
     fn broken_off(&self, leader: usize) -> Option<(u64, u64)> {
         let (from, to) = (&self.cluster.nodes[leader].data, &self.cluster.nodes[self.away].data);
         let (there, all) = (bytes_below(&incoming(to)), snapshot_bytes(from));
@@ -214,7 +214,7 @@ impl Trial {
         !ready || self.applied(self.away).await < target
     }
 
-    /// What is not in use any more goes from the disks.
+    /// Asserts that obsolete snapshots, states and log entries are deleted.
     async fn expect_no_rest(&self) {
         let nodes = &self.cluster.nodes;
         until("old snapshots are gone", async || {
@@ -228,19 +228,19 @@ impl Trial {
             let (log, state) = (bytes_below(&node.data.join("raft")), bytes_below(&node.data.join("state")));
             let snapshots = bytes_below(&node.data.join("snapshots"));
             println!("{}: log {log} bytes, state {state}, snapshot {snapshots}", node.name);
-            // Twice its memtables of closed write-ahead logs, and what follows the last snapshot.
+            // Closed write-ahead logs of twice the memtable size, plus the entries since the last snapshot.
             let most = (96 << 20) + self.size.snapshot_after * 1_000;
             assert!(log < most, "{} keeps {log} bytes", node.name);
         }
     }
 
-    /// The receiver is found in one whole state, the old or the new, and goes on from there: bytes that came since its
-    /// start, and bytes that did not come again.
+    /// Verifies the stopped receiver's state and restarts it. Returns the snapshot bytes received since then, and those
+    /// saved by resuming.
     async fn receive_again(&mut self) -> (u64, u64) {
         let away = self.away;
         expect_sound(&self.cluster.nodes[away].data);
         self.cluster.nodes[away].start();
-        // Counters begin anew with the process.
+        // The restart resets the counters.
         let metric = async |name: &str| self.cluster.metric(away, name).await;
         until("it answers", async || {
             let url = format!("{}/healthz", self.cluster.url(away));
@@ -260,7 +260,7 @@ async fn a_node_that_was_away_for_long_catches_up_by_snapshot_whatever_is_killed
     let setup = Setup::new(3, 2)
         .with("RINGMASTER__RAFT__SNAPSHOT_AFTER", size.snapshot_after)
         .with("RINGMASTER__RAFT__KEEP_LOG", 0)
-        // Small, so that a transfer has many moments.
+        // Small pieces give many chances to interrupt a transfer.
         .with("RINGMASTER__RAFT__SNAPSHOT_PIECE", 4096.max(size.entries / 10));
     let cluster = Cluster::set_up(setup).await;
     let away = cluster.follower().await;
@@ -276,7 +276,7 @@ async fn a_node_that_was_away_for_long_catches_up_by_snapshot_whatever_is_killed
         let share = 1 + dice.below(115);
         let leader = trial.leader().await;
         if !trial.wait_for(share, leader).await || trial.leader().await != leader {
-            // It came through: away with it again, for as long as it takes.
+            // The node has caught up, so make it lag again.
             println!("it came through");
             late += 1;
             trial.caught_up().await;
@@ -289,7 +289,7 @@ async fn a_node_that_was_away_for_long_catches_up_by_snapshot_whatever_is_killed
         work.mark();
         trial.cluster.nodes[if receiver { away } else { leader }].kill();
         let broken_off = trial.broken_off(leader);
-        // What was wanted while bytes came, and was too late for that, is another kind of kill.
+        // A kill that was meant for the transfer but came too late does not count.
         let counts = share > 100 || broken_off.is_some();
         if counts {
             kills += 1

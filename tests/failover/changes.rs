@@ -1,4 +1,4 @@
-//! Nodes are added, removed and replaced while a cut or a kill falls into the middle of it.
+//! Partitions and kills during the addition, removal and replacement of nodes.
 
 use std::time::{Duration, Instant};
 
@@ -13,20 +13,20 @@ use ringmaster_harness::dice::Dice;
 use ringmaster_harness::{DEADLINE, until};
 
 const CLIENTS: usize = 4;
-/// In this time the news that a change is made reaches whoever asked for it.
+/// The time within which a command reports a completed change.
 const SAYS_SO: Duration = Duration::from_millis(50);
-/// So many more rounds at most, where accidents came too late.
+/// Extra rounds allowed when faults miss their change.
 const MORE_ROUNDS: u64 = 4;
 
-/// `RINGMASTER_TEST_ROUNDS=10` for more of them.
+/// Set `RINGMASTER_TEST_ROUNDS=10` for a longer run.
 fn rounds() -> u64 {
     from_environment("RINGMASTER_TEST_ROUNDS").unwrap_or(1)
 }
 
-/// A command under way: its exit code and what it said.
+/// Resolves to the command's exit code and output.
 type Command = JoinHandle<(i32, String)>;
 
-/// An operator's change of who takes part.
+/// The addition or removal of the node with this id.
 #[derive(Clone, Copy, Debug)]
 enum Change {
     Add(usize),
@@ -47,10 +47,10 @@ impl Change {
         }
     }
 
-    /// No accident comes later than this after a change has begun, in milliseconds: most are done soon after.
+    /// The longest delay between the start of a change and its fault. Most changes finish soon after.
     fn latest(self, victim: usize) -> u64 {
         match self {
-            // It has been taken in by then.
+            // In this case the delay starts when the new node is already a member.
             Self::Add(id) if id == victim + 1 => 30,
             Self::Add(_) => 250,
             Self::Remove(_) => 25,
@@ -64,7 +64,7 @@ impl Change {
         }
     }
 
-    /// The same command until it says that it is done, as an operator would after an accident.
+    /// Reruns the command until it succeeds, as an operator would after a fault.
     async fn repeat(self, realm: &mut Archipelago, first: (i32, String)) {
         let (mut code, mut said) = first;
         for _ in 0..20 {
@@ -79,7 +79,7 @@ impl Change {
     }
 }
 
-/// Members and voters as a node has them.
+/// The members and the voters, as a node reports them.
 async fn members(realm: &Archipelago, node: usize) -> (Vec<u64>, Vec<u64>) {
     let answer = realm.cluster.get(node, "/cluster").await.1;
     let nodes = answer["nodes"].as_array().cloned().unwrap_or_default();
@@ -88,7 +88,7 @@ async fn members(realm: &Archipelago, node: usize) -> (Vec<u64>, Vec<u64>) {
     (nodes.iter().filter_map(id).collect(), nodes.iter().filter(votes).filter_map(id).collect())
 }
 
-/// Every node that runs knows the change as made, and all know the same members.
+/// Waits until all running nodes report the same members, including the change.
 async fn expect_made(realm: &Archipelago, change: Change) {
     let running = realm.all_but(&[]);
     until(&format!("{change:?} is made everywhere"), async || {
@@ -102,24 +102,23 @@ async fn expect_made(realm: &Archipelago, change: Change) {
     .await;
 }
 
-/// Whether a change runs, by what the leader tells an admin who asks for another one: none is begun for a node that is
-/// not there.
+/// Probes for a running change by asking the leader to remove a nonexistent node, which never starts one.
 async fn is_under_way(realm: &Archipelago, leader: usize) -> bool {
     let other = json!({"node_id": 99});
     let (_, answer) = realm.cluster.post(&realm.cluster.admin, leader, "/admin/members/remove", &other).await;
     answer["code"] == "change_under_way"
 }
 
-/// What befalls a node while a change is made.
+/// A fault injected during a membership change.
 #[derive(Clone, Copy)]
 enum Accident {
-    /// It stands still for as long as it takes to cut it off, so that this happens at one moment.
+    /// A partition. The node is frozen while its links are cut, so that they all fail at once.
     Cut,
     Kill,
 }
 
 impl Accident {
-    /// Makes a change and befalls a node in its middle. The command, and whether it was the middle.
+    /// Starts a change and injects the fault at `victim`. Returns the command, and whether it was still running.
     async fn befall(self, realm: &mut Archipelago, dice: &mut Dice, change: Change, victim: usize) -> (Command, bool) {
         let leader = realm.cluster.leader().await;
         let command = change.begin(realm).await;
@@ -138,7 +137,7 @@ impl Accident {
             Self::Cut => freeze(&realm.cluster.nodes[victim]),
             Self::Kill => realm.cluster.nodes[victim].kill(),
         }
-        // Whoever has made a change says so at once.
+        // Lets the command exit if its change has already completed.
         tokio::time::sleep(SAYS_SO).await;
         let within = !command.is_finished();
         if let Self::Cut = self {
@@ -155,12 +154,12 @@ impl Accident {
     }
 }
 
-/// Makes a change during which a node is cut off from the others for a while. Whether the change was at its middle.
+/// Makes a change while a node is temporarily isolated. Returns whether the partition began during the change.
 async fn cut_during(realm: &mut Archipelago, work: &Work, dice: &mut Dice, change: Change, stranded: usize) -> bool {
     work.goes_on().await;
     work.mark();
     let (command, within) = Accident::Cut.befall(realm, dice, change, stranded).await;
-    // The others serve meanwhile, whatever the change is at.
+    // The other nodes keep serving at any stage of the change.
     work.goes_on().await;
     tokio::time::sleep(Duration::from_millis(1_000 + dice.below(1_500))).await;
     work.goes_on().await;
@@ -175,7 +174,7 @@ async fn cut_during(realm: &mut Archipelago, work: &Work, dice: &mut Dice, chang
     within
 }
 
-/// Has a story happen, and happen again for each kind of accident in it that came too late.
+/// Repeats a scenario at least `rounds` times, and until each kind of fault has hit during its change.
 async fn until_all_hit<const KINDS: usize>(rounds: u64, mut story: impl AsyncFnMut() -> Option<[bool; KINDS]>) {
     let mut hit = [false; KINDS];
     for round in 1..=rounds + MORE_ROUNDS {
@@ -198,7 +197,7 @@ async fn three_nodes_become_five_and_three_again_with_a_partition_during_each_ch
         let newcomer = cut_during(&mut realm, &work, &mut dice, Change::Add(4), 3).await;
         let leader = realm.cluster.leader().await;
         let adding = cut_during(&mut realm, &work, &mut dice, Change::Add(5), leader).await;
-        // The leader is removed and cut off; another one is removed while the leader of then is cut off.
+        // The leader is cut off during its own removal. The next leader is cut off during another node's removal.
         let leader = realm.cluster.leader().await;
         let removed = cut_during(&mut realm, &work, &mut dice, Change::Remove(leader + 1), leader).await;
         let away = realm.cluster.leader().await;
@@ -222,7 +221,7 @@ async fn a_dead_node_is_replaced_with_a_partition_during_it() {
         realm.cluster.nodes[dead].kill();
         std::fs::remove_dir_all(&realm.cluster.nodes[dead].data).expect("its disk is lost");
         work.goes_on().await;
-        // Of the two that are left neither can do without the other: the cut stops everything for its time, no more.
+        // Both remaining nodes are needed for a quorum, so the cluster is unavailable until the partition heals.
         let change = Change::Remove(dead + 1);
         let leader = realm.cluster.leader().await;
         work.mark();
@@ -232,7 +231,7 @@ async fn a_dead_node_is_replaced_with_a_partition_during_it() {
         change.repeat(&mut realm, command.await.expect("no panic")).await;
         expect_made(&realm, change).await;
         work.goes_on().await;
-        // With two voters the cut of the newcomer costs nothing until it votes, and then nobody is to spare either.
+        // Isolating the new node is harmless while it is a learner. Once it votes, both other voters are needed.
         let change = Change::Add(4);
         let (command, adding) = Accident::Cut.befall(&mut realm, &mut dice, change, 3).await;
         tokio::time::sleep(Duration::from_millis(1_000 + dice.below(1_500))).await;
@@ -269,7 +268,7 @@ async fn leader_and_newcomer_are_killed_in_the_middle_of_cluster_add() {
             expect_made(&realm, change).await;
             work.goes_on().await;
         }
-        // They are voters in earnest: five can do without two, and these two are needed then.
+        // The new nodes really vote: with two old nodes down, the quorum needs both.
         let leader = realm.cluster.leader().await;
         let away: Vec<usize> = (0..3).filter(|node| *node != leader).take(2).collect();
         work.mark();

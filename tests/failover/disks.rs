@@ -1,9 +1,8 @@
-//! Disks that lose their power, fill up and fail: each is an ext4 in a file of its own, behind a loop device. That needs
-//! root; without it the tests say so and prove nothing.
+//! Disks that lose power, fill up and fail. Each is an ext4 image on a loop device. This needs root; without it the
+//! tests are skipped.
 //!
-//! The power is cut by an ioctl of ext4 that its own tests use: from then on nothing reaches the disk, neither what was
-//! written before and not synced nor the journal's rest, and every call fails with EIO. What is there after the next
-//! mount is what a machine would find whose plug was pulled.
+//! A power cut uses ext4's shutdown ioctl. Unsynced data and the rest of the journal never reach the disk, and every
+//! call fails with EIO. The next mount finds the same state as after a real power failure.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -23,24 +22,23 @@ for disk in disks:
     fcntl.ioctl(disk, 0x8004587D, struct.pack('I', 2))
 ";
 
-/// The kernel's own commit of the journal would make durable what nobody synced: not while a test runs.
+/// A long commit interval keeps periodic journal commits from persisting unsynced data during a test.
 const OPTIONS: &str = "loop,commit=300";
 
 pub(crate) struct Disks {
     disks: Vec<Disk>,
     dir: PathBuf,
-    /// No other test has this directory. It goes with its process, however that ends.
+    /// Reserves `dir` for this test. The lock is released however the process ends.
     _lock: File,
 }
 
 struct Disk {
     image: PathBuf,
-    /// How often it came back.
     lives: u32,
     mount: PathBuf,
 }
 
-/// A disk on which every write hangs until this is dropped. Whoever hangs there cannot be killed before.
+/// Blocks all writes to a disk until dropped. A blocked process cannot be killed until then.
 pub(crate) struct Frozen<'a>(&'a Path);
 
 impl Drop for Frozen<'_> {
@@ -61,7 +59,7 @@ fn text(path: &Path) -> &str {
 }
 
 impl Disks {
-    /// Makes disks of so many MiB each. Where that is not permitted it says so, and gives none.
+    /// Creates `count` disks of `mebibytes` each. Skips the test and returns `None` if that fails.
     pub(crate) fn make(count: usize, mebibytes: u64) -> Option<Self> {
         let mut this = Self::none();
         for number in 1..=count {
@@ -73,7 +71,7 @@ impl Disks {
         Some(this)
     }
 
-    /// A directory for disks, that nobody else has.
+    /// Reserves an unused directory, without disks yet.
     fn none() -> Self {
         let locks = std::env::temp_dir().join("ringmaster-test-disks");
         fs::create_dir_all(&locks).expect("a directory for the locks of disks");
@@ -89,14 +87,14 @@ impl Disks {
         panic!("every directory for disks is in use: wait until other tests are done, then try again");
     }
 
-    /// Nothing is mounted below the directory any more, and it is gone.
+    /// Unmounts all disks and removes the directory.
     fn sweep(&self) {
         for mount in fs::read_dir(&self.dir).into_iter().flatten().flatten() {
             if mount.path().is_dir() {
                 if run("mountpoint", &[text(&mount.path())]).is_ok() {
                     drop(Frozen(&mount.path()));
                 }
-                // Lazily: whatever still has it open, it is out of the way, and its loop device goes with the last user.
+                // A lazy unmount succeeds despite open files. The loop device is released with the last of them.
                 drop(run("umount", &["-l", text(&mount.path())]));
             }
         }
@@ -117,12 +115,12 @@ impl Disks {
         run("python3", &["-c", CUT])
     }
 
-    /// Has a process keep its data on a disk. Before its first start.
+    /// Puts a process's data directory on a disk. Call this before its first start.
     pub(crate) fn give(&self, disk: usize, process: &Process) {
         symlink(self.disks[disk].data(), &process.data).expect("its data is on the disk");
     }
 
-    /// The directory on a disk that is a process' data directory.
+    /// The data directory on a disk.
     pub(crate) fn data(&self, disk: usize) -> PathBuf {
         self.disks[disk].data()
     }
@@ -141,24 +139,24 @@ impl Disks {
         Frozen(mount)
     }
 
-    /// Whatever is written from now on, synced or not, is gone when the disk comes back.
+    /// All later writes, even synced ones, are lost at the next remount.
     pub(crate) fn lie_from_now(&self, disk: usize) {
         let (_frozen, image) = (self.freeze(disk), &self.disks[disk].image);
         let copy = image.with_extension("kept");
         run("cp", &["--sparse=always", text(image), text(&copy)]).expect("the disk is copied");
-        // The loop device goes on with the file that has no name any more.
+        // The loop device keeps writing to the unlinked image.
         fs::rename(copy, image).expect("the copy takes its place");
     }
 
-    /// Makes a disk read-only under those that use it, as the kernel does by itself after an error.
+    /// Makes a mounted disk read-only, as the kernel does after an error.
     pub(crate) fn make_read_only(&self, disk: usize) {
         run("mount", &["-o", "remount,abort", text(&self.disks[disk].mount)]).expect("the file system is aborted");
     }
 
-    /// Brings a disk back: recovery of its journal, as after a cut. Nobody may have it in use.
+    /// Remounts a disk, which recovers its journal. The disk must not be in use.
     ///
-    /// It is a copy of what is on it. The kernel would take up the old file system as it was, dead, wherever another
-    /// mount namespace has kept it: `ip netns exec`, which other tests run, makes one with all that is mounted then.
+    /// A copy of the image is mounted, because the kernel would reuse the shut-down file system if another mount
+    /// namespace still held it. `ip netns exec` in other tests creates such namespaces.
     pub(crate) fn remount(&mut self, disk: usize) {
         let disk = &mut self.disks[disk];
         disk.unmount();
@@ -170,7 +168,7 @@ impl Disks {
         disk.mount().expect("it is mounted again");
     }
 
-    /// Fills a disk up to so many bytes, with one file beside the data.
+    /// Fills a disk with a ballast file until only `leave` bytes are free.
     pub(crate) fn fill(&self, disk: usize, leave: u64) {
         let mut file = File::create(self.disks[disk].ballast()).expect("a file");
         let block = vec![0x5A; 64 << 10];
@@ -185,13 +183,12 @@ impl Disks {
         drop(file.sync_all());
     }
 
-    /// As [`Self::fill`], where it was filled before.
+    /// Like [`Self::fill`], for a disk that already has ballast.
     pub(crate) fn refill(&self, disk: usize, leave: u64) {
         self.empty(disk);
         self.fill(disk, leave);
     }
 
-    /// Makes room again.
     pub(crate) fn empty(&self, disk: usize) {
         fs::remove_file(self.disks[disk].ballast()).expect("the ballast goes");
     }
@@ -210,7 +207,7 @@ impl Disk {
         run("mount", &["-t", "ext4", "-o", OPTIONS, text(&self.image), text(&self.mount)])
     }
 
-    /// The kernel lets go of a killed process' files a moment after it is gone.
+    /// Retries, because the kernel closes a killed process's files shortly after it exits.
     fn unmount(&self) {
         let start = Instant::now();
         while let Err(why) = run("umount", &[text(&self.mount)]) {

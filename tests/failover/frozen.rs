@@ -1,4 +1,4 @@
-//! A leader that is frozen and thawed: the others go on meanwhile, and it says nothing that has become wrong.
+//! While a leader is frozen the other nodes keep serving, and after it thaws it returns no stale data.
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +11,9 @@ use ringmaster_harness::{Cluster, Setup, until};
 
 const CLIENTS: usize = 8;
 const FROZEN: Duration = Duration::from_secs(10);
-/// Requests reach its sockets so long before it wakes up.
+/// How long before the thaw requests are sent to the frozen leader.
 const BEFORE_IT_THAWS: Duration = Duration::from_secs(2);
-/// The number at which the outages are judged too.
+/// From this number on, the length of outages is checked too.
 const FULL: u64 = 3;
 
 /// `RINGMASTER_TEST_FREEZES=3 RINGMASTER_TEST_CLIENTS=32` is the full number.
@@ -32,8 +32,8 @@ async fn a_leader_that_is_frozen_and_thawed_answers_nothing_stale_and_the_others
         while began.elapsed() < FROZEN - BEFORE_IT_THAWS {
             work.goes_on().await;
         }
-        // It still takes itself for the leader when it reads these, and much has been acknowledged without it; some of
-        // it after they were sent.
+        // The thawed node still considers itself leader when it reads these requests. It has missed many acknowledged
+        // writes, some of them newer than the requests.
         let looks = work.look_through(&cluster, leader);
         work.goes_on().await;
         while began.elapsed() < FROZEN {
@@ -53,7 +53,7 @@ async fn a_leader_that_is_frozen_and_thawed_answers_nothing_stale_and_the_others
     }
 }
 
-/// Raft's thread stands still with the disk. The process goes on, and has to send its clients away.
+/// The disk blocks the Raft thread. The process keeps running, and must reject requests so that clients move on.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_disk_hangs_says_so_and_the_others_go_on() {
     let Some(disks) = Disks::make(3, 2048) else { return };

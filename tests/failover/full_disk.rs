@@ -1,6 +1,5 @@
-//! One node's disk fills up, or fails: the node ends with a message that says what to do, the others go on, and it comes
-//! back when the disk is well again. Where the disks of most nodes fill up, what frees room is taken before any of them
-//! ends.
+//! A node whose disk fills up or fails exits with advice, the others keep serving, and it rejoins once the disk is
+//! fixed. If most disks are nearly full, deletions are still accepted before any node exits.
 
 use std::time::Duration;
 
@@ -13,11 +12,11 @@ use crate::work::Work;
 use ringmaster_harness::{Cluster, Setup, until, within};
 
 const CLIENTS: usize = 4;
-/// The node whose disk it is, by its position.
+/// The index of the node with the faulty disk.
 const VICTIM: usize = 0;
-/// How long the disk may last: on a busy machine the log takes its time to grow by megabytes.
+/// How long the disk may take to fill up. On a busy machine the log grows slowly.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// How often a disk breaks anew because leadership went elsewhere by itself just before.
+/// Maximum attempts, since an election may change the victim's role just before the fault.
 const ATTEMPTS: usize = 5;
 
 /// A cluster whose first node has a disk of its own.
@@ -31,7 +30,7 @@ async fn cluster_with_a_small_disk(disks: &Disks) -> Cluster {
     cluster
 }
 
-/// Has the first node lead, or another one.
+/// Transfers leadership to the victim if `leads`, and otherwise to the next node.
 async fn crown(cluster: &Cluster, leads: bool) {
     let wanted = if leads { VICTIM } else { VICTIM + 1 };
     until("leadership is where it is wanted", async || {
@@ -43,8 +42,8 @@ async fn crown(cluster: &Cluster, leads: bool) {
     .await;
 }
 
-/// Waits until the first node says of what it dies. Whether it leads then, as the others see it, where it did or did not
-/// just before.
+/// Waits until the victim logs `cause`. Returns whether another node last saw it as leader; `leads` is its initial
+/// role.
 async fn dies_as_leader(cluster: &Cluster, leads: bool, before: usize, cause: &str) -> bool {
     let mut leader = leads.then_some(VICTIM as u64 + 1);
     within(PATIENCE, &format!("the first node says {cause:?}"), async || {
@@ -57,7 +56,7 @@ async fn dies_as_leader(cluster: &Cluster, leads: bool, before: usize, cause: &s
     leader == Some(VICTIM as u64 + 1)
 }
 
-/// Waits until the first node has ended by itself, and looks at its last words.
+/// Waits for the victim to exit with code 1, and asserts that its log contains `words` after offset `before`.
 async fn ended_with(cluster: &mut Cluster, before: usize, words: &[&str]) {
     let code = cluster.nodes[VICTIM].wait_exit_within(PATIENCE).await;
     let text = cluster.nodes[VICTIM].log_text();
@@ -69,9 +68,8 @@ async fn ended_with(cluster: &mut Cluster, before: usize, words: &[&str]) {
     }
 }
 
-/// Has the log grow by megabytes a second, through nodes other than the one with the disk: RocksDB reserves room for a
-/// write-ahead log before it needs it. Each entry is a directory asked for whose parents are not there, with as long a
-/// path as is taken; that is refused when it is applied.
+/// Grows the log by megabytes per second through the other nodes, because RocksDB preallocates write-ahead log space.
+/// Each entry is a `mkdir` with a very long path and missing parents, which is rejected when applied.
 fn swell(cluster: &Cluster) -> Vec<JoinHandle<()>> {
     let path: String = (0..16).map(|part| format!("/{part}{}", "x".repeat(240))).collect();
     let swell = |number: usize| {
@@ -79,7 +77,7 @@ fn swell(cluster: &Cluster) -> Vec<JoinHandle<()>> {
         let (http, token, path) = (cluster.http.clone(), cluster.admin.token.clone(), path.clone());
         tokio::spawn(async move {
             loop {
-                // While no node leads there is nothing to wait for here.
+                // Backs off while there is no leader.
                 let sent = http.post(&url).bearer_auth(&token).json(&json!({"path": path})).send().await;
                 if !sent.is_ok_and(|answer| answer.status() == 404) {
                     tokio::time::sleep(Duration::from_millis(50)).await;
@@ -90,7 +88,7 @@ fn swell(cluster: &Cluster) -> Vec<JoinHandle<()>> {
     (0..16).map(swell).collect()
 }
 
-/// The first node runs again, has what the others have, and clients get on.
+/// Restarts the victim, and waits until it has caught up and the clients make progress.
 async fn it_is_back(cluster: &mut Cluster, work: &Work) {
     cluster.nodes[VICTIM].start();
     cluster.wait_ready().await;
@@ -102,7 +100,7 @@ async fn it_is_back(cluster: &mut Cluster, work: &Work) {
     work.goes_on().await;
 }
 
-/// Nothing was lost, and no client had a failure.
+/// Stops the clients and asserts that no data was lost and no request failed.
 async fn the_others_went_on(work: Work, cluster: &Cluster, label: &str) {
     let report = work.end(cluster).await;
     report.print(label);
@@ -110,8 +108,8 @@ async fn the_others_went_on(work: Work, cluster: &Cluster, label: &str) {
     report.expect_no_failed_request();
 }
 
-/// Has the fault happen to the first node while it follows, and while it leads. `fault` lasts until the disk is well
-/// again, and says whether the node led when it ended: where leadership went elsewhere before that, it happens again.
+/// Injects `fault` while the victim is a follower, and then while it leads. `fault` repairs the disk and returns
+/// whether the victim led at its exit. It is repeated if that was the wrong role.
 async fn happens_in_both_roles(
     cluster: &mut Cluster,
     work: &Work,
@@ -132,7 +130,7 @@ async fn happens_in_both_roles(
     }
 }
 
-/// Without the first node.
+/// Asserts that the clients make progress without the victim.
 async fn the_others_go_on(work: &Work) {
     work.mark();
     for _ in 0..3 {
@@ -156,7 +154,7 @@ async fn a_full_disk_ends_its_node_with_advice_and_the_others_go_on() {
         ended_with(cluster, before, &advice).await;
         swelling.iter().for_each(JoinHandle::abort);
         the_others_go_on(&work).await;
-        // As long as nothing has changed it says the same again, and does no harm.
+        // A restart on the full disk repeats the error and does no damage.
         let before = cluster.nodes[VICTIM].log_text().len();
         cluster.nodes[VICTIM].start();
         ended_with(cluster, before, &advice).await;
@@ -190,7 +188,7 @@ async fn a_disk_that_fails_ends_its_node_with_advice_and_the_others_go_on() {
     drop(cluster); // Before its disk.
 }
 
-/// Bytes of each disk that are to stay free, and what is left of it when little, and when too little, is.
+/// The configured reserve, followed by amounts of free space that cause a warning and a refusal.
 const FLOOR: u64 = 96 << 20;
 const LITTLE: u64 = 150 << 20;
 const TOO_LITTLE: u64 = 80 << 20;
@@ -218,7 +216,7 @@ async fn while_the_disks_of_most_nodes_are_nearly_full_deletions_are_taken_and_n
     let (status, lock) = cluster.insist(&admin, 0, "/lock", &json!({"path": "/d/locked"})).await;
     assert_eq!(status, 200, "{lock}");
 
-    // It is said before it happens, and does not matter yet.
+    // Low space causes only a warning.
     (0..3).for_each(|disk| disks.fill(disk, LITTLE));
     every_node_says(&cluster, "that all disks are low", |seen| {
         seen["nodes"].as_array().is_some_and(|nodes| nodes.iter().all(|node| node["room"] == "low"))
@@ -237,7 +235,7 @@ async fn while_the_disks_of_most_nodes_are_nearly_full_deletions_are_taken_and_n
     .await;
     for at in 0..3 {
         assert_eq!(cluster.metric(at, "ringmaster_directory_full").await, 1);
-        // Each node hears of the others' disks in its own time.
+        // Nodes learn of each other's free space at different times.
         until("the refusal names all three", async || {
             let (status, said) = cluster.insist_put(&admin, at, "/write?path=/d/late", b"bytes").await;
             assert_eq!((status, &said["code"]), (507, &json!("directory_full")), "{said}");
@@ -261,7 +259,7 @@ async fn while_the_disks_of_most_nodes_are_nearly_full_deletions_are_taken_and_n
     assert_eq!(cluster.insist(&admin, 2, "/unlock", &unlock).await.0, 204);
     assert_eq!(cluster.insist(&bob, 0, "/logout", &json!({})).await.0, 204);
 
-    // One of three with room is no majority, two are.
+    // Writes need free space on a quorum: two of the three nodes.
     disks.empty(0);
     every_node_says(&cluster, "that the first has room", |seen| seen["nodes"][0]["room"] == "ample").await;
     assert_eq!(cluster.insist_put(&admin, 0, "/write?path=/d/late", b"bytes").await.0, 507);

@@ -1,4 +1,4 @@
-//! A directory node that is told to stop finishes what it has in hand.
+//! A directory node finishes its in-flight requests during a graceful shutdown.
 
 use bytes::Bytes;
 use futures_util::stream;
@@ -19,7 +19,7 @@ async fn a_body_in_hand_arrives_whole_at_a_node_that_stops() {
         let body = stream::unfold(incoming, async |mut incoming| {
             incoming.recv().await.map(|piece| (Ok::<_, std::io::Error>(piece), incoming))
         });
-        // As curl does it: one attempt, at this node, which does the upload itself.
+        // One attempt, as with curl. This node handles the upload without a redirect.
         let request = cluster.http.put(format!("{}/write?path=/in/hand", cluster.url(node)));
         let request = request.bearer_auth(&cluster.admin.token).header("Ringmaster-Routing", "forward");
         let upload = tokio::spawn(request.body(reqwest::Body::wrap_stream(body)).send());

@@ -1,4 +1,4 @@
-//! Bugs that only whole clusters show, each planted and caught. `docs/develop/testing.md` has the list of all of them.
+//! Injected bugs that only cluster tests can catch. `docs/develop/testing.md` lists them all.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,7 @@ fn wall_clock_in_apply() {
 
 #[test]
 fn no_log_sync() {
-    // Where disks cannot be made the test of them would pass, and prove nothing.
+    // Without loop disks the power test is skipped, and would pass with the bug.
     if Disks::make(1, 64).is_some() {
         let test = "power::the_power_of_all_machines_is_cut_at_once_and_nothing_acknowledged_is_lost";
         // With its log lost, a cluster may also never come back.
@@ -42,7 +42,7 @@ fn read_without_read_index() {
     expect_caught(Plant::ReadWithoutReadIndex, test, &["a node read an older state"]);
 }
 
-/// The bug of the last test as its users would meet it: clients that race need no more than what they were told.
+/// The history checker must catch the same bug from the responses of concurrent clients alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn histories_show_reads_without_read_index() {
     let setup = Setup::new(3, 2).with("RINGMASTER__TEST__PLANT", Plant::ReadWithoutReadIndex);
@@ -60,7 +60,7 @@ async fn histories_show_reads_without_read_index() {
         while began.elapsed() < FROZEN {
             work.goes_on().await;
         }
-        // These wait in its sockets, and it reads them when it wakes up, with the state that it went to sleep with.
+        // These requests wait in the frozen leader's sockets, and are served from its stale state after the thaw.
         let looks = work.look_through(&cluster, leader);
         loop {
             work.goes_on().await;
@@ -80,7 +80,7 @@ async fn histories_show_reads_without_read_index() {
         report.seed
     );
     println!("{}", report.violations[0]);
-    // It was wanted.
+    // The violation was expected, so the saved history is not needed.
     report.kept.map(std::fs::remove_file).expect("the history is kept").expect("it can be removed");
 }
 

@@ -1,4 +1,4 @@
-//! The leader is killed again and again under clients.
+//! Repeated leader kills under client load.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use ringmaster_harness::Cluster;
 
 const CLIENTS: usize = 8;
 const KILLS: u64 = 6;
-/// The number at which the outages are judged too.
+/// From this number on, the length of outages is checked too.
 const FULL: u64 = 100;
 
 /// `RINGMASTER_TEST_LEADER_KILLS=100 RINGMASTER_TEST_CLIENTS=32` is the full number.

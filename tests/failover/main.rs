@@ -1,5 +1,5 @@
-//! The failure suite: clusters of real processes that are killed, frozen and handed over while clients work, a check of
-//! everything that the clients were told, and bugs that are planted to see that it would be noticed.
+//! The failure suite: real processes are killed, frozen and handed leadership under client load, and every response is
+//! checked. Injected bugs prove that the checks can fail.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they measured")]
 

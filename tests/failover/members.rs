@@ -1,4 +1,4 @@
-//! Directory nodes that wait to be added, and the commands that add and remove them.
+//! Spare directory nodes, and the commands that add and remove members.
 
 use std::process::{Command, Stdio};
 
@@ -6,18 +6,18 @@ use tokio::task::JoinHandle;
 
 use ringmaster_harness::{Cluster, Port, Process, RESERVE, until};
 
-/// Where the other directory nodes reach it.
+/// The URL at which other directory nodes reach this node.
 fn peer_url(node: &Process) -> String {
     let host = |address: &str| address.rsplit_once(':').map(|(host, _)| host.to_owned()).expect("host and port");
     format!("https://{}", node.ports[1].address()).replace("127.0.0.1", host(&node.url).trim_start_matches("http://"))
 }
 
-/// A node that waits to be added, at the position of its id.
+/// Configures a node that can be added later, at index `id - 1`.
 pub(crate) fn spare(cluster: &mut Cluster, id: usize) {
     spare_with(cluster, id, Vec::new());
 }
 
-/// As [`spare`], with an environment of its own.
+/// Like [`spare`], with additional environment variables.
 pub(crate) fn spare_with(cluster: &mut Cluster, id: usize, environment: Vec<(&'static str, String)>) {
     assert_eq!(cluster.nodes.len(), id - 1);
     let [http, peer, metrics] = [(); 3].map(|()| Port::take());
@@ -51,7 +51,7 @@ pub(crate) fn spare_with(cluster: &mut Cluster, id: usize, environment: Vec<(&'s
     cluster.nodes.push(node);
 }
 
-/// The command line, as the admin, at all nodes that run.
+/// A CLI command that runs as the admin against all running nodes.
 fn ringmaster(cluster: &Cluster, arguments: &[&str]) -> Command {
     let urls: Vec<&str> = cluster.nodes.iter().filter(|node| node.is_started()).map(|node| node.url.as_str()).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_ringmaster"));
@@ -59,7 +59,7 @@ fn ringmaster(cluster: &Cluster, arguments: &[&str]) -> Command {
     command
 }
 
-/// A command that may take long: its exit code and what it said, once it has ended.
+/// Runs the CLI in the background. The task returns the exit code and the output.
 pub(crate) fn begun(cluster: &Cluster, arguments: &[&str]) -> JoinHandle<(i32, String)> {
     let mut command = ringmaster(cluster, arguments);
     tokio::task::spawn_blocking(move || {
@@ -77,7 +77,7 @@ pub(crate) async fn add(cluster: &Cluster, id: usize) -> (i32, String) {
     begin_to_add(cluster, id).await.await.expect("no panic")
 }
 
-/// The command is sent once the node listens.
+/// Starts `cluster add` once the new node listens.
 pub(crate) async fn begin_to_add(cluster: &Cluster, id: usize) -> JoinHandle<(i32, String)> {
     let node = &cluster.nodes[id - 1];
     until("the new node listens", async || {
@@ -93,7 +93,7 @@ pub(crate) async fn remove(cluster: &Cluster, id: usize) -> (i32, String) {
     in_background(cluster, &["cluster", "remove", &id.to_string()]).await
 }
 
-/// The node ends by itself, with the reason; and ends again so when it is started again.
+/// Asserts that the node exits and logs its removal, and does so again after a restart.
 pub(crate) async fn says_that_it_was_removed(cluster: &mut Cluster, id: usize) {
     for _ in 0..2 {
         let node = &mut cluster.nodes[id - 1];

@@ -1,4 +1,4 @@
-//! Nodes come and go while clients work.
+//! Membership changes under client load.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::members::{add, in_background, remove, says_that_it_was_removed, spare
 use crate::work::{Work, from_environment};
 use ringmaster_harness::{Cluster, until};
 
-/// At this number of clients the outages are judged too.
+/// From this number on, the length of outages is checked too.
 const FULL: u64 = 32;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -25,14 +25,14 @@ async fn three_nodes_become_five_and_three_again_under_load() {
         let (code, said) = add(&cluster, id).await;
         assert_eq!(code, 0, "{said}");
         assert!(said.contains(&format!("node {id} has joined the cluster")), "{said}");
-        // Said again, it is no other than it was.
+        // Adding the node again changes nothing.
         assert_eq!(add(&cluster, id).await.0, 0);
         work.goes_on().await;
     }
     let (_, status) = in_background(&cluster, &["cluster", "status"]).await;
     println!("{status}");
     assert_eq!(status.lines().filter(|line| line.contains(" follower ") || line.contains(" leader ")).count(), 5);
-    // The leader goes first, then another one of the first three.
+    // Removes the leader, and then another of the original nodes.
     let leader = cluster.leader().await + 1;
     let other = (1..=3).find(|id| *id != leader).expect("there are three");
     for id in [leader, other] {
@@ -52,7 +52,7 @@ async fn three_nodes_become_five_and_three_again_under_load() {
     let left = (0..5).find(|at| cluster.nodes[*at].is_started()).expect("three run");
     let nodes = cluster.get(left, "/cluster").await.1["nodes"].as_array().cloned().unwrap_or_default();
     assert_eq!(nodes.len(), 3, "{nodes:?}");
-    // File servers follow the members: they serve after the nodes that they were told of have gone.
+    // File servers track the membership, so they keep working after their configured nodes are removed.
     cluster.wait_for_servers(2).await;
 }
 
@@ -66,7 +66,7 @@ async fn a_dead_node_is_replaced_under_a_new_id_and_its_own_is_refused() {
     cluster.nodes[dead].kill();
     std::fs::remove_dir_all(&cluster.nodes[dead].data).expect("its disk is lost");
     work.goes_on().await;
-    // It comes back with an empty disk, and says what to do.
+    // The node restarts with an empty disk, and reports what to do.
     cluster.nodes[dead].start();
     assert_ne!(cluster.nodes[dead].wait_exit().await, Some(0));
     let told = cluster.nodes[dead].log_tail();
@@ -89,7 +89,7 @@ async fn a_dead_node_is_replaced_under_a_new_id_and_its_own_is_refused() {
     report.print("a node that lost its disk");
     report.expect_clean();
     report.expect_no_failed_request();
-    // The new one can lead.
+    // The new node can lead.
     let (code, said) = in_background(&cluster, &["cluster", "transfer", "4"]).await;
     assert_eq!((code, said.trim()), (0, "node 4 is the leader"));
     until("node 4 is ready", async || {

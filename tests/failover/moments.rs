@@ -1,4 +1,4 @@
-//! What a read sees: everything that was acknowledged before it, and one moment of it.
+//! A read sees all earlier acknowledged writes, in one consistent snapshot.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 
 use ringmaster_harness::{Cluster, until};
 
-/// Looks at what was acknowledged, through one node. That has no older state, and may have no answer: then it is asked
-/// again.
+/// Asserts that a node sees the acknowledged `path`. Retries while the node is unavailable.
 async fn look(cluster: &Cluster, node: usize, path: &str) {
     let (mut status, mut stat) = (0, Value::Null);
     until("a node answers", async || {
@@ -21,7 +20,7 @@ async fn look(cluster: &Cluster, node: usize, path: &str) {
     assert_eq!(status, 200, "{path}: {stat}");
 }
 
-/// Every follower is asked at once for what the leader has just acknowledged.
+/// Reads from every follower immediately after the leader acknowledges a write.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_was_acknowledged_is_seen_at_every_node() {
     const ROUNDS: usize = 200;
@@ -37,12 +36,10 @@ async fn what_was_acknowledged_is_seen_at_every_node() {
     }
 }
 
-/// Files go to and fro between the first and the last directory of a tree. Whatever moment a listing is of, each of them
-/// is in one of the two.
+/// Files move between the first and last directory of a tree. A consistent listing shows each in exactly one of them.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_listing_is_of_one_moment() {
-    /// Files, each in a directory of its own, that a listing passes on its way from the first to the last. Directories
-    /// without files would be passed by.
+    /// The number of directories between the first and the last. Each has a file, because a listing skips empty ones.
     const BETWEEN: usize = 400;
     const MOVERS: usize = 8;
     const LISTINGS: usize = 60;
@@ -75,7 +72,7 @@ async fn a_listing_is_of_one_moment() {
     });
     let lister = async {
         let mut listings = 0;
-        // Both have to have been at work for long enough to meet.
+        // Listings and moves must run long enough to overlap.
         while listings < LISTINGS || moves.load(Ordering::Relaxed) < MOVES {
             let (status, page) = cluster.get(0, "/all?limit=1000").await;
             assert_eq!(status, 200, "{page}");

@@ -1,5 +1,5 @@
-//! Directory nodes that move: their public addresses, their peer addresses, one after the other and all at once. Nobody
-//! tells the cluster but their own configurations.
+//! Directory nodes change their public and peer addresses, singly and all at once, through their configuration files
+//! alone.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::members::in_background;
 use ringmaster_harness::{Cluster, Port, noise, until};
 
-/// What of a node's addresses moves.
+/// Which of a node's addresses change.
 #[derive(Clone, Copy)]
 enum Moves {
     Url,
@@ -16,7 +16,7 @@ enum Moves {
     Both,
 }
 
-/// New addresses for a node that does not run, and what is to be replaced by what in the files that are to know.
+/// Assigns new ports to a stopped node. Returns the old and new addresses for editing configuration files.
 fn new_addresses(cluster: &mut Cluster, at: usize, moves: Moves) -> Vec<(String, String)> {
     let node = &mut cluster.nodes[at];
     let mut changes = Vec::new();
@@ -43,7 +43,7 @@ fn edit(file: &std::path::Path, changes: &[(String, String)]) {
     fs::write(file, text).expect("the configuration is written");
 }
 
-/// Every node that runs knows where every node is, and hears it.
+/// Waits until every running node knows all current addresses and reaches all nodes.
 async fn everybody_knows(cluster: &Cluster) {
     for at in (0..cluster.nodes.len()).filter(|at| cluster.nodes[*at].is_started()) {
         until(&format!("node {} knows all addresses", at + 1), async || {
@@ -60,7 +60,7 @@ async fn everybody_knows(cluster: &Cluster) {
 /// Writes and reads through every node, with each of them as the leader.
 async fn serves(cluster: &Cluster, round: &str) {
     for leader in 0..cluster.nodes.len() {
-        // One that has just come up may not have answered the leader yet.
+        // A node that has just started may not have responded to the leader yet.
         until("leadership goes where it is told", async || {
             let (code, _) = in_background(cluster, &["cluster", "transfer", &(leader + 1).to_string()]).await;
             code == 0
@@ -81,7 +81,7 @@ async fn serves(cluster: &Cluster, round: &str) {
 async fn a_node_that_moves_tells_the_cluster_and_everything_follows() {
     let mut cluster = Cluster::start(3, 2).await;
     for (round, moves) in [("url", Moves::Url), ("peer", Moves::Peer), ("both", Moves::Both)] {
-        // The leader moves as well as another one.
+        // Moves the leader and a follower.
         for at in [cluster.leader().await, cluster.follower().await] {
             cluster.nodes[at].kill();
             let changes = new_addresses(&mut cluster, at, moves);
@@ -93,7 +93,7 @@ async fn a_node_that_moves_tells_the_cluster_and_everything_follows() {
         cluster.wait_for_servers(2).await;
         serves(&cluster, round).await;
     }
-    // What the others were told once they know for good: the files of the others were never touched.
+    // The new addresses survive a restart, although the other nodes' configuration files are unchanged.
     for node in &mut cluster.nodes {
         node.kill();
     }
@@ -114,14 +114,14 @@ async fn all_nodes_that_move_at_once_find_one_another_by_their_files() {
     for at in 0..3 {
         let moved = new_addresses(&mut cluster, at, Moves::Both);
         old.push(fs::read_to_string(&cluster.nodes[at].config).expect("a configuration"));
-        // Each knows of itself, and not of the others yet.
+        // Each node knows only its own new addresses so far.
         edit(&cluster.nodes[at].config, &moved);
         changes.extend(moved);
     }
     for node in &mut cluster.nodes {
         node.start();
     }
-    // They do not find one another, and say what to do.
+    // The nodes cannot connect, and log what to do.
     for at in 0..3 {
         until("a node says what it waits for", async || {
             let answer = cluster.http.get(format!("{}/readyz", cluster.url(at))).send().await;

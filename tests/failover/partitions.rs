@@ -1,4 +1,4 @@
-//! Directory nodes that are cut off from one another under clients that reach them all.
+//! Partitions between directory nodes, while clients can reach all of them.
 
 use std::time::{Duration, Instant};
 
@@ -8,9 +8,9 @@ use ringmaster_harness::Setup;
 use ringmaster_harness::islands::Place;
 
 const CLIENTS: usize = 6;
-/// `RINGMASTER_TEST_PARTITIONS` says otherwise.
+/// Overridden by `RINGMASTER_TEST_PARTITIONS`.
 const PARTITIONS: u64 = 4;
-/// The number of partitions at which all outages of this file are judged too.
+/// From this number on, all tests in this file also check the length of outages.
 const FULL: u64 = 5;
 /// The default `raft.election_max`.
 const DEFAULT_ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
@@ -32,12 +32,12 @@ async fn with_stable_leader(nodes: usize) -> Option<Archipelago> {
     Archipelago::rise_with(if is_full_size() { setup } else { setup.with_long_election_timeout() }, 0).await
 }
 
-/// One cut under load.
+/// A partition scenario that runs under load.
 struct Cut {
     label: &'static str,
-    /// Who acknowledges nothing while it lasts, as places behind the leader: 0 is the leader itself.
+    /// The nodes that must acknowledge nothing during the partition, as offsets from the leader (0).
     minority: &'static [usize],
-    /// With the leader's position and the minority's.
+    /// Cuts the links, given the indexes of the leader and the minority.
     make: fn(&Archipelago, usize, &[usize]),
     /// Whether nothing passes between the minority and the others in either direction.
     is_complete: bool,
@@ -79,7 +79,7 @@ impl Cut {
             let later = self::terms(realm, &minority).await;
             assert_eq!(later, terms, "{label}: a node without a majority counts terms up, and would depose the leader");
         }
-        // What reaches these on the eve of the healing is read under it, and is part of the history.
+        // Reads sent to the minority just before the healing overlap it, and are part of the checked history.
         let looks: Vec<_> = minority.iter().map(|node| work.look_through(cluster, *node)).collect();
         realm.islands.heal();
         cluster.wait_ready().await;
@@ -178,14 +178,14 @@ async fn a_leader_that_the_clients_cannot_reach_serves_them_through_the_others()
     end_well(realm, work, "clients cut off from the leader").await;
 }
 
-/// `RINGMASTER_TEST_PARTITIONS=20` for more of them.
+/// Set `RINGMASTER_TEST_PARTITIONS=20` for a longer run.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_partition_that_heals_each_three_seconds() {
     let Some(realm) = Archipelago::rise(3, 0).await else { return };
     let work = Work::begin(&realm.cluster, CLIENTS).await;
     work.goes_on().await;
     for round in 0..partitions() {
-        // By turns the leader of the moment, and whoever's turn it is.
+        // Alternates between the current leader and each node in rotation.
         let node = if round % 2 == 0 { realm.cluster.leader().await } else { round as usize / 2 % 3 };
         work.mark();
         realm.strand(&[node]);

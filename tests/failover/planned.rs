@@ -1,4 +1,4 @@
-//! Planned hand-overs under clients: by command, and by a restart of the directory, node by node.
+//! Planned leadership transfers under client load: by command, and by rolling restart.
 
 use std::time::Duration;
 
@@ -9,11 +9,11 @@ use crate::work::{Report, Work, from_environment};
 use ringmaster_harness::Cluster;
 
 const CLIENTS: usize = 8;
-/// The numbers at which the outages are judged too.
+/// From these numbers on, the length of outages is checked too.
 const FULL_TRANSFERS: u64 = 20;
 const FULL_RESTARTS: u64 = 5;
 
-/// No request fails, and nothing is wrong. `full`: the outages are judged.
+/// Asserts a valid history without failed requests. With `full`, also limits the length of outages.
 fn judge(report: &Report, label: &str, full: bool) {
     report.print(label);
     report.expect_clean();
@@ -36,7 +36,7 @@ async fn hand_overs_by_command_under_clients_fail_no_request() {
     for round in 0..transfers {
         let leader = cluster.leader().await as u64 + 1;
         work.mark();
-        // To one that is named, and to whoever is furthest.
+        // Alternates between a named node and the most up-to-date one.
         let to = (round % 2 == 0).then_some(leader % 3 + 1);
         let done = admin.transfer(to).await.expect("it is handed over");
         assert!(done.done, "{done:?}");
@@ -54,7 +54,7 @@ async fn rolling_restarts_under_clients_fail_no_request() {
     let work = Work::begin(&cluster, CLIENTS).await;
     work.goes_on().await;
     for _ in 0..restarts {
-        // The leader first, and then again wherever it is: each hand-over gives the next node a reason.
+        // Starts with the leader, so that its successor must also hand over when it restarts.
         let leader = cluster.leader().await;
         for node in [leader, (leader + 1) % 3, (leader + 2) % 3] {
             work.mark();

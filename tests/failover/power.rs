@@ -1,4 +1,4 @@
-//! The power of all machines fails at once: whatever was acknowledged is there when it is back, index and bytes.
+//! Acknowledged metadata and data survive a simultaneous power failure of all machines.
 
 use crate::disks::Disks;
 use crate::signals::freeze;
@@ -8,7 +8,7 @@ use ringmaster_harness::{Cluster, Setup, noise, until};
 const NODES: usize = 3;
 const SERVERS: usize = 3;
 const CLIENTS: usize = 6;
-/// Sparse, so that they cost what is written.
+/// The images are sparse, so only written data takes space.
 const MEBIBYTES: u64 = 2048;
 
 /// `RINGMASTER_TEST_POWER_CUTS=20` for a long run.
@@ -21,8 +21,7 @@ async fn the_power_of_all_machines_is_cut_at_once_and_nothing_acknowledged_is_lo
     cut_again_and_again(Setup::new(NODES, SERVERS)).await;
 }
 
-/// A snapshot is taken while changes are applied, and the log up to it is purged: most of what is there then is in the
-/// state alone.
+/// Frequent snapshots purge the log under load, so most changes exist only in the state.
 #[tokio::test(flavor = "multi_thread")]
 async fn power_that_is_cut_after_logs_were_purged_takes_nothing_acknowledged() {
     let setup = Setup::new(NODES, SERVERS);
@@ -54,7 +53,7 @@ async fn cut_again_and_again(setup: Setup) {
         cluster.servers.iter().for_each(|server| server.change_identity("boot", "another"));
         cluster.start_all();
         cluster.wait_ready_after("a power cut").await;
-        // The account and its token were acknowledged before all else. Without them no client would get on.
+        // The admin's account and token were acknowledged first. Without them the clients would only time out.
         let (status, answer) = cluster.get(0, "/all?limit=1").await;
         assert_ne!(status, 401, "what was acknowledged is gone, the first account: {answer}");
         cluster.wait_for_servers(SERVERS).await;
@@ -68,8 +67,8 @@ async fn cut_again_and_again(setup: Setup) {
     drop(cluster); // Before its disks.
 }
 
-/// The disk of one file server has lied about its syncs: it comes back as it was a while before the cut. The power fails again as
-/// soon as the server is admitted.
+/// One file server's disk loses synced writes from shortly before the cut. The power fails again as soon as the server
+/// is admitted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_lost_writes_never_counts_with_them() {
     let Some(mut disks) = Disks::make(1, MEBIBYTES) else { return };

@@ -1,5 +1,4 @@
-//! Folders of directory nodes that are put back to an older state: such a node does not take part, everybody says so, and
-//! what it says to do helps.
+//! A node whose data directory is rolled back is excluded, all nodes report it, and the suggested remedy works.
 
 use std::path::Path;
 use std::process::Command;
@@ -24,7 +23,7 @@ async fn sees(cluster: &Cluster, node: usize, path: &str) {
     until("the node sees it", async || cluster.get(node, &format!("/stat?path={path}")).await.0 == 200).await;
 }
 
-/// A folder of a node as it was before one directory was made, put in the place of the one that it has.
+/// Stops a node and restores its data directory to the state before one acknowledged `mkdir`.
 async fn put_back(cluster: &mut Cluster, at: usize) {
     let (data, kept) = (cluster.nodes[at].data.clone(), cluster.dir.path().join("kept"));
     cluster.nodes[at].kill();
@@ -33,7 +32,7 @@ async fn put_back(cluster: &mut Cluster, at: usize) {
     cluster.wait_ready().await;
     mkdir(cluster, (at + 1) % 3, "/later").await;
     sees(cluster, at, "/later").await;
-    // Its last word may be on its way still, and counts for nothing until it has arrived.
+    // A rollback is detectable only after the node's last acknowledgement has arrived.
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     cluster.nodes[at].kill();
     copy(&kept, &data);
@@ -68,7 +67,7 @@ async fn a_folder_that_is_put_back_by_one_entry_ends_its_node_and_the_remedy_hel
     }
     let (_, status) = in_background(&cluster, &["cluster", "status"]).await;
     assert!(status.contains(&format!("node {}: its disk was rolled back", at + 1)), "{status}");
-    // The two that are left have everything and go on.
+    // The two remaining nodes have all data and keep serving.
     for other in &others {
         sees(&cluster, *other, "/later").await;
     }
@@ -81,7 +80,7 @@ async fn a_folder_that_is_put_back_by_one_entry_ends_its_node_and_the_remedy_hel
     assert_eq!(code, 0, "{said}");
     cluster.wait_ready().await;
     sees(&cluster, 3, "/later").await;
-    // It counts: the cluster goes on with it and one of the old.
+    // The replacement votes: it forms a quorum with one old node.
     cluster.nodes[others[0]].kill();
     mkdir(&cluster, 3, "/with-the-new-one").await;
     for other in [others[1], 3] {
@@ -94,7 +93,7 @@ async fn a_folder_of_the_leader_that_is_put_back_while_all_are_down_is_found_out
     let mut cluster = Cluster::start(3, 1).await;
     let at = cluster.leader().await;
     put_back(&mut cluster, at).await;
-    // What the others know of it is written down within a second.
+    // The other nodes persist the leader's log position within a second.
     tokio::time::sleep(std::time::Duration::from_millis(1_500)).await;
     for node in &mut cluster.nodes {
         node.kill();

@@ -62,7 +62,7 @@ fn content(number: u64) -> Vec<u8> {
     noise(number, if number.is_multiple_of(4) { 300_000 } else { 2_000 })
 }
 
-/// Small and large files, all at once.
+/// Writes small and large files concurrently.
 async fn write(cluster: &Cluster, numbers: std::ops::Range<u64>) {
     let write = async |number: u64| {
         let bytes = content(number);
@@ -141,7 +141,7 @@ async fn machines_with_several_disks_lose_power_and_nothing_acknowledged() {
     drop(cluster); // Before its disks.
 }
 
-/// The servers outlive their disks, so they take every copy that is read for a damaged one.
+/// The servers outlive their disks, so they report every copy that is read as damaged.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_return_after_all_their_disks_failed_under_running_servers() {
     let Some(mut disks) = Disks::make(4, 1024) else { return };

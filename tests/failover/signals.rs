@@ -9,7 +9,7 @@ fn send(process: &Process, signal: &str) {
     assert!(sent.is_ok_and(|status| status.success()), "{} runs", process.name);
 }
 
-/// From here on it does nothing, though its sockets take what is sent.
+/// Sends SIGSTOP. The process's sockets still accept data.
 pub(crate) fn freeze(process: &Process) {
     send(process, "-STOP");
 }
@@ -18,12 +18,12 @@ pub(crate) fn thaw(process: &Process) {
     send(process, "-CONT");
 }
 
-/// SIGTERM: it ends when it has finished what it has in hand.
+/// Sends SIGTERM. The process exits after its in-flight requests.
 pub(crate) fn terminate(process: &Process) {
     send(process, "-TERM");
 }
 
-/// SIGTERM, and its end.
+/// Sends SIGTERM and waits for a clean exit.
 pub(crate) async fn stop(process: &mut Process) {
     terminate(process);
     assert_eq!(process.wait_exit().await, Some(0), "{}", process.log_tail());

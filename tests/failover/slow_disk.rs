@@ -1,4 +1,4 @@
-//! A leader whose syncs crawl hands over to a node whose disk is better; where all crawl, nobody does.
+//! A leader with slow syncs hands over to a node with a faster disk, if there is one.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -8,15 +8,15 @@ use crate::work::Work;
 use ringmaster_harness::{Cluster, Process, Setup, until, within};
 
 const CLIENTS: usize = 4;
-/// What is added to each sync, the most that is allowed. A successor's may take a quarter of it, on however busy a disk.
+/// The largest allowed sync delay. A successor's syncs may take a quarter of it, which even a busy disk achieves.
 const CRAWL_MS: u64 = 1_000;
 /// A leader that could not hand over tries again after a minute.
 const PATIENCE: Duration = Duration::from_secs(200);
 
-/// Adds so much to every sync of one node's log, from its next start.
+/// Adds `delay` to every sync of a node's log, from its next start.
 fn slow_down(node: &Process, delay: &str) {
     let mut file = File::options().append(true).open(&node.config).expect("its configuration");
-    // A table of its own at the end of the file.
+    // Appends a `[raft]` table.
     writeln!(file, "\n[raft]\nsync_delay = \"{delay}\"").expect("its configuration is written");
 }
 
@@ -25,12 +25,11 @@ fn handed_over(cluster: &Cluster) -> usize {
     cluster.nodes[0].log_text().matches("so another node is now the leader").count()
 }
 
-/// Waits until the first node, which leads or comes to lead, has handed over more than `before` times, and another one
-/// leads.
+/// Makes the first node leader if necessary, and waits until it has handed over more than `before` times.
 async fn hands_over(cluster: &Cluster, before: usize) {
     within(PATIENCE, "the node with the slow disk hands over, and says why", async || {
         if handed_over(cluster) == before && cluster.leader().await != 0 {
-            // Not yet, or an election has taken leadership from it before it had seen enough.
+            // The node has not led yet, or lost an election before it had measured enough syncs.
             drop(cluster.client().transfer(Some(1)).await);
         }
         handed_over(cluster) > before && cluster.leader().await != 0
@@ -40,7 +39,7 @@ async fn hands_over(cluster: &Cluster, before: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_disk_crawls_hands_over_and_does_not_get_it_back() {
-    // Its own election takes two syncs.
+    // Electing the slow node takes two of its syncs.
     let setup =
         Setup::new(3, 2).with("RINGMASTER__RAFT__ELECTION_MIN", "3s").with("RINGMASTER__RAFT__ELECTION_MAX", "5s");
     let mut cluster = Cluster::prepare(&setup);
@@ -59,7 +58,7 @@ async fn a_leader_whose_disk_crawls_hands_over_and_does_not_get_it_back() {
         })
     })
     .await;
-    // An election may give it leadership; then it hands over again. Nothing else does.
+    // Only an election may make the slow node leader again, and it then hands over again.
     let settled = Instant::now();
     while settled.elapsed() < Duration::from_secs(8) {
         work.goes_on().await;
@@ -87,7 +86,7 @@ async fn where_every_disk_crawls_nobody_hands_over() {
     work.goes_on().await;
     let leader = cluster.leader().await;
     let term = cluster.metric(leader, "ringmaster_raft_term").await;
-    // Whoever leads: an election is no hand-over.
+    // Any leader will do: an election does not count as a handover.
     within(PATIENCE, "a leader has seen that all crawl", async || {
         cluster.nodes.iter().any(|node| node.log_text().contains("no other node is clearly faster"))
     })

@@ -1,4 +1,4 @@
-//! What happens leaves a line in the log with its reason, and a count: changes of the leader, and of file servers.
+//! Each change of leader or file server state is logged with its reason, and counted.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
     let changes = cluster.metric((first + 1) % 3, "ringmaster_raft_leader_changes_total").await;
     assert!(changes >= 1);
 
-    // An admin asks.
+    // A transfer requested by an admin.
     let second = (first + 1) % 3;
     until("leadership goes where it is told", async || {
         in_background(&cluster, &["cluster", "transfer", &(second + 1).to_string()]).await.0 == 0
@@ -40,7 +40,7 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
             .await;
     }
 
-    // It stands still, as under overload, and the others go on without it.
+    // The leader freezes, as under overload, and is replaced.
     freeze(&cluster.nodes[second]);
     let other = (second + 1) % 3;
     until("another one leads", async || {
@@ -66,7 +66,7 @@ async fn each_change_of_the_leader_has_its_line_and_its_count() {
     stop(&mut cluster.nodes[third]).await;
     line(&cluster, third, &["this node is no longer the leader", "it is shutting down"]).await;
 
-    // Nobody is left but the leader.
+    // The leader loses its quorum.
     let last = cluster.leader().await;
     let followers = (0..3).filter(|node| *node != last && *node != third);
     for node in followers.collect::<Vec<_>>() {
@@ -106,7 +106,7 @@ async fn each_change_of_a_file_server_has_its_line_and_its_count() {
             line(&cluster, node, &["file server state changed", &format!("change=\"{change}\"")]).await;
         }
     }
-    // Nothing is told of what only seems to have changed, such as a start.
+    // A node's restart must not be reported as a change of its file servers.
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
     cluster.wait_ready().await;

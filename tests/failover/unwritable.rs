@@ -1,4 +1,4 @@
-//! The disk of a file server is made read-only under it, as the kernel does after an error.
+//! A running file server's disk becomes read-only, as after a kernel I/O error.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ async fn a_disk_that_becomes_read_only_is_passed_by_before_anybody_writes_and_is
     let (status, stat) = cluster.put(&cluster.admin, 0, "/write?path=/new", noise(2, 300_000), &[]).await;
     assert_eq!((status, stat["replicas"].as_array().map(Vec::len)), (201, Some(1)), "{stat}");
     assert!(start.elapsed() < Duration::from_secs(5), "{:?}", start.elapsed());
-    // A deletion that the disk refuses makes nobody doubt its server, whose copies are read when the other one is gone.
+    // A failed deletion does not make the server suspect, and it still serves reads when the other server is down.
     let (status, said) = cluster.post(&cluster.admin, 0, "/delete", &serde_json::json!({"path": "/new"})).await;
     assert_eq!(status, 204, "{said}");
     cluster.servers[1].kill();

@@ -1,6 +1,5 @@
-//! Two releases in one cluster. The second one is built from this source with the feature `next-schema`, which brings a
-//! table, a command and a field of the next schema; `scripts/test` and `scripts/failover-test` build it and name it in
-//! `RINGMASTER_TEST_NEXT`.
+//! Two releases in one cluster. The newer is built from this source with the feature `next-schema`, which adds a table,
+//! a command and a field. `scripts/test` and `scripts/failover-test` build it and name it in `RINGMASTER_TEST_NEXT`.
 
 use std::path::PathBuf;
 
@@ -17,7 +16,7 @@ const CLIENTS: usize = 8;
 const CURRENT: u64 = ringmaster::domain::Schema::NEWEST.0;
 const NEXT: u64 = CURRENT + 1;
 
-/// The release after this one.
+/// The binary of the next release. Skips the test and returns `None` if there is none.
 fn next_release() -> Option<PathBuf> {
     let path = std::env::var_os("RINGMASTER_TEST_NEXT").filter(|path| !path.is_empty()).map(PathBuf::from);
     if path.is_none() {
@@ -26,7 +25,7 @@ fn next_release() -> Option<PathBuf> {
     path
 }
 
-/// As an operator does it: SIGTERM, another program, start, wait until it is ready.
+/// Stops a node gracefully, restarts it with `binary` and waits until it is ready.
 async fn change_release(cluster: &mut Cluster, node: usize, binary: &PathBuf) {
     stop(&mut cluster.nodes[node]).await;
     cluster.nodes[node].binary.clone_from(binary);
@@ -38,7 +37,7 @@ async fn schema(cluster: &Cluster, node: usize) -> Option<u64> {
     cluster.get(node, "/cluster").await.1["schema"].as_u64()
 }
 
-/// What only the next schema has: a command, and a field of an older one.
+/// Uses the next schema's new command and its new field of an existing command.
 async fn use_the_next_schema(cluster: &Cluster, node: usize) -> [(u16, String); 2] {
     let mut answers = Vec::new();
     for (call, path) in [("/label", "/"), ("/label/mkdir", "/labelled")] {
@@ -48,7 +47,7 @@ async fn use_the_next_schema(cluster: &Cluster, node: usize) -> [(u16, String); 
     answers.try_into().expect("two")
 }
 
-/// Starts a node that has to end by itself, and says why.
+/// Starts a node and asserts that it exits with an error that contains `reason`.
 async fn refuses_to_start(cluster: &mut Cluster, node: usize, binary: PathBuf, because: &str) {
     let node = &mut cluster.nodes[node];
     node.binary = binary;
@@ -76,14 +75,14 @@ async fn a_cluster_is_upgraded_under_clients_and_back_until_the_last_node() {
         assert!(said.contains(&format!("schema {NEXT}")) && said.contains("upgrade all directory nodes"), "{said}");
     }
 
-    // And back: nothing was promised, and nothing of the next schema was written.
+    // A downgrade works, because no node has committed to the next schema or written any of it.
     for node in [first, second] {
         change_release(&mut cluster, node, &this_release()).await;
     }
     work.goes_on().await;
     assert_eq!(schema(&cluster, third).await, Some(CURRENT));
 
-    // In another order, and to the last one: then it rises by itself.
+    // Upgrading all nodes, in another order, raises the schema automatically.
     for node in [third, first, second] {
         assert_eq!(schema(&cluster, third).await, Some(CURRENT));
         change_release(&mut cluster, node, &next).await;
@@ -92,7 +91,7 @@ async fn a_cluster_is_upgraded_under_clients_and_back_until_the_last_node() {
     for node in 0..3 {
         until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(NEXT)).await;
     }
-    // The cluster is less than a day old, and nobody has asked for a check.
+    // The cluster is less than a day old and no check was requested, so only the raise can trigger one.
     until("a full check follows the raise", async || cluster.get(first, "/admin/check").await.1["agree"] == true).await;
     for (status, said) in use_the_next_schema(&cluster, second).await {
         assert!([201, 204].contains(&status), "{status} {said}");
@@ -121,10 +120,10 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
         until("the schema rises on all nodes", async || schema(&cluster, node).await == Some(NEXT)).await;
     }
 
-    // A member that promised and comes back older.
+    // A member that has committed to the new schema restarts with the old release.
     stop(&mut cluster.nodes[0]).await;
     refuses_to_start(&mut cluster, 0, this_release(), &format!("must support schema {NEXT} for its cluster")).await;
-    // Were the promise lost with node.json's field, the state and the log would say it.
+    // Without the field in node.json, the state and the log still reveal the schema.
     let identity = cluster.nodes[0].data.join("node.json");
     let text = std::fs::read_to_string(&identity).expect("node.json");
     std::fs::write(
@@ -143,7 +142,7 @@ async fn after_the_rise_an_older_release_is_refused_with_what_to_do() {
     cluster.nodes[0].start();
     cluster.wait_ready_after("its return to the next release").await;
 
-    // One that was never a member does not get in.
+    // A new node with the old release cannot join.
     members::spare(&mut cluster, 4);
     cluster.nodes[3].binary = this_release();
     cluster.nodes[3].start();

@@ -1,4 +1,5 @@
-//! Clients at work, what they were told, and the verdict on it.
+//! A concurrent client workload, its recorded history and the check of that history. A *place* is a directory with a
+//! few files on which one group of clients races.
 
 mod client;
 mod guest;
@@ -24,24 +25,24 @@ use self::guest::Guest;
 use self::report::Outage;
 pub(crate) use self::report::Report;
 
-/// Clients that share the files of one place.
+/// The number of patient clients that share one place.
 const CLIENTS_IN_A_GROUP: usize = 4;
-/// One in so many groups' clients is impatient: it gives up early, so that there are unknown outcomes.
+/// One impatient client runs for this many patient ones. It gives up early, which produces unknown outcomes.
 const PATIENT_TO_IMPATIENT: usize = 4;
-/// A group goes on to a fresh place after so many requests, or unknown outcomes, in the last one: the check of a place
-/// takes longer with each.
+/// A group moves to a fresh place after this many requests or unknown outcomes, because each makes a place slower to
+/// check.
 const REQUESTS_IN_A_PLACE: u32 = 400;
 const UNKNOWN_IN_A_PLACE: u32 = 5;
-/// The smallest that extents can be.
+/// The smallest extent that the policy allows.
 const EXTENT: usize = 4 << 20;
-/// Places of one group are numbered up to this.
+/// The size of each group's range of place numbers.
 const MOST_PLACES: u32 = 1_000_000;
 
-/// Clients that write, read, update, lock, unlock, list, move and delete through all nodes, and write down what they did.
+/// Clients that write, read, update, lock, unlock, list, move and delete through all nodes, and record each operation.
 ///
-/// Most are clients as the command line has them, with its deadlines; their outages are measured, and none of their
-/// requests may fail. Beside them there are some impatient ones, which ask one node after the other and give up early:
-/// theirs are the unknown outcomes, the requests through followers and the repeats under one key. Some come by WebDAV and S3.
+/// Most are *patient*: they use the CLI's timeouts, their outages are measured, and none of their requests may fail.
+/// *Impatient* clients pick random nodes and give up early, which produces unknown outcomes, requests through followers
+/// and idempotent retries. Further clients use WebDAV and S3.
 pub(crate) struct Work {
     shared: Arc<Shared>,
     clients: Vec<JoinHandle<()>>,
@@ -50,17 +51,17 @@ pub(crate) struct Work {
 struct Shared {
     record: Record,
     seed: u64,
-    /// The directory that everything is below.
+    /// The parent directory of all places.
     root: String,
     stop: AtomicBool,
     groups: Vec<Group>,
     patient: Vec<Patient>,
-    /// When events happened.
+    /// The times of the events from which outages are measured.
     marks: Mutex<Vec<Moment>>,
     failed: Mutex<Vec<String>>,
-    /// What no history is needed to see is wrong.
+    /// Violations found without the history checker.
     wrong: Mutex<Vec<String>>,
-    /// The most that a client waits between two requests, in microseconds.
+    /// The longest pause of a client between two requests.
     pause: u64,
 }
 
@@ -71,7 +72,7 @@ struct Group {
     unknown: AtomicU32,
 }
 
-/// What is counted of a client with the command line's deadlines.
+/// The successful requests of one patient client.
 #[derive(Default)]
 struct Patient {
     successes: AtomicU64,
@@ -79,8 +80,8 @@ struct Patient {
 }
 
 impl Work {
-    /// Starts the clients, `RINGMASTER_TEST_CLIENTS` where that is given, on a few files that they share, so that they
-    /// race. Uses `RINGMASTER_TEST_SEED` or a random seed, and prints it.
+    /// Starts clients that race on a few shared files. `RINGMASTER_TEST_CLIENTS` overrides their number. Uses
+    /// `RINGMASTER_TEST_SEED` or a fresh seed, and prints it.
     pub(crate) async fn begin(cluster: &Cluster, clients: usize) -> Self {
         static RUNS: AtomicU64 = AtomicU64::new(1);
         let clients = from_environment("RINGMASTER_TEST_CLIENTS").map_or(clients, |given| given as usize);
@@ -98,7 +99,7 @@ impl Work {
         let key = Credentials::new(half("access_key"), half("secret_key"));
         let impatient = clients.div_ceil(PATIENT_TO_IMPATIENT);
         let groups = clients.div_ceil(CLIENTS_IN_A_GROUP);
-        // The name is fresh also where the seed is not.
+        // The name is unique even if the seed is reused.
         let name = format!("work-{seed}-{fresh:x}");
         let shared = Arc::new(Shared {
             record: Record::begin(cluster.dir.path(), &name),
@@ -112,7 +113,7 @@ impl Work {
             wrong: Mutex::default(),
             pause: 2_000 * (clients + impatient) as u64,
         });
-        // To S3 it is a bucket, which has to be there.
+        // S3 clients use the root as a bucket, so it must exist.
         let (status, made) = cluster.insist(&cluster.admin, running, "/mkdir", &json!({"path": shared.root})).await;
         assert_eq!(status, 201, "{made}");
         let nodes = cluster.nodes.iter().filter(|node| node.is_started());
@@ -135,7 +136,7 @@ impl Work {
         Self { shared, clients: running }
     }
 
-    /// Waits until every client has had several successes since now.
+    /// Waits until every patient client has had three more successes.
     pub(crate) async fn goes_on(&self) {
         let count = |patient: &Patient| patient.successes.load(Ordering::Relaxed);
         let wanted: Vec<u64> = self.shared.patient.iter().map(|patient| count(patient) + 3).collect();
@@ -145,19 +146,19 @@ impl Work {
         .await;
     }
 
-    /// An event happens now: outages are measured from it to the next one.
+    /// Records an event. Outages are measured from each event to the next.
     pub(crate) fn mark(&self) {
         self.shared.marks.lock().push(self.shared.record.now());
     }
 
-    /// Reads the files that are worked on, each with requests of its own, through one node alone and with the command
-    /// line's patience: whatever that node does meanwhile, its answers are part of the history.
+    /// Reads the current files concurrently through one node, with the CLI's timeouts, and adds the responses to the
+    /// history.
     pub(crate) fn look_through(&self, cluster: &Cluster, node: usize) -> JoinHandle<()> {
         inspect::look_through(&self.shared, cluster, node)
     }
 
-    /// Stops the clients, reads every file through every running node, and checks the history. Never panics for a
-    /// violation: it lists them.
+    /// Stops the clients, reads every file through every running node, and checks the history. Violations are reported
+    /// and cause no panic.
     pub(crate) async fn end(self, cluster: &Cluster) -> Report {
         self.shared.stop.store(true, Ordering::Relaxed);
         let stopped_at = self.shared.record.now();
@@ -208,7 +209,7 @@ fn hasty() -> Limits {
 }
 
 impl Shared {
-    /// The place that a group works in, counted up by one request.
+    /// Counts one request and returns the group's current place, advancing it if a limit is reached.
     fn place(&self, group: usize) -> u32 {
         let state = &self.groups[group];
         let requests = state.requests.fetch_add(1, Ordering::Relaxed);

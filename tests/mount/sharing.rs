@@ -1,4 +1,4 @@
-//! What two mounts, or a mount and the other APIs, see of each other's changes.
+//! Visibility of changes between two mounts, and between a mount and the other APIs.
 
 use crate::site::{CACHE_LIFETIME, Site};
 

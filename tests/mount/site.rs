@@ -109,7 +109,7 @@ impl Site {
     /// Mounts at `name`, with the cache in `NAME.cache`.
     pub(crate) async fn mount(&self, name: &str, options: &[&str]) -> Mount {
         let point = MountPoint(self.folder.join(name));
-        // It exists already if it was mounted before.
+        // The directory exists already if it was mounted before.
         drop(fs::create_dir(&point.0));
         let log = self.folder.join(format!("{name}.log"));
         let mut command = self.command(this_release());

@@ -10,7 +10,7 @@ use ringmaster_harness::{Port, ServeProcess, noise, until};
 
 const FILES: u64 = 30;
 
-/// One `serve` on a loopback address of its own, which makes it a machine of its own.
+/// A `serve` process with its own loopback address, so that it counts as a separate machine.
 struct Machine {
     folder: PathBuf,
     options: Vec<String>,
@@ -30,7 +30,7 @@ impl Machine {
         self.process = Some(ServeProcess::spawn(&mut self.command()));
     }
 
-    /// Starts it and returns its welcome message, which follows the join.
+    /// Starts the process and returns its startup message, which follows the join.
     fn start(&mut self) -> Value {
         let process = ServeProcess::start(&mut self.command());
         self.process.insert(process).welcome()
@@ -49,7 +49,7 @@ struct Drive {
 }
 
 impl Drive {
-    /// The first machine runs and holds the files. Two more are prepared.
+    /// Starts the first machine, writes the files, and prepares two more machines.
     async fn found() -> Self {
         let home = tempfile::tempdir().unwrap();
         let machine = |number: u8| {
@@ -110,7 +110,8 @@ impl Drive {
         }
     }
 
-    /// Waits until the cluster is healthy and survives the failure of so many directory nodes and file server machines.
+    /// Waits until the cluster is healthy and tolerates the failure of `nodes` directory nodes and `machines` file
+    /// server machines.
     async fn wait_tolerates(&self, nodes: u32, machines: u32) {
         until("the cluster is healthy", async || {
             let health = self.get(0, "/health").await;

@@ -1,4 +1,5 @@
-//! Single faults and disasters against real processes: no acknowledged file is lost, and every loss has a way back.
+//! Single faults and disasters against real processes: no acknowledged file is lost, and every disaster has a recovery
+//! procedure.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they measured")]
 

@@ -26,7 +26,7 @@ async fn an_operator_can_rebalance_sole_copies_and_is_told_the_risk() {
     cluster.wait_for_servers(2).await;
     assert_eq!(cluster.ring_row(1).await["primaries"], 0);
 
-    // A walk passes over a server whose first heartbeat has not arrived, so the command may be needed again.
+    // A rebalancing scan skips a server whose first heartbeat has not arrived, so the command may be needed again.
     until("half of the files have moved", async || {
         let mut command = Command::new(this_release());
         command.args(["--url", cluster.url(0), "ring", "rebalance"]).env("RINGMASTER_TOKEN", &cluster.admin.token);

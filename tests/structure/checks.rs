@@ -80,7 +80,7 @@ fn no_file_names_a_path_of_one_machine() {
     let listed = Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output();
     let names: Vec<String> = match listed.ok().filter(|output| output.status.success()) {
         Some(listed) => String::from_utf8_lossy(&listed.stdout).split_terminator('\0').map(str::to_owned).collect(),
-        // A source archive has no index to ask.
+        // A source archive has no git index.
         None => ["src", "tests", "benches", "scripts", "docs"]
             .iter()
             .flat_map(|folder| source::files_below(&root().join(folder)))

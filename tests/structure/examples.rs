@@ -9,7 +9,7 @@ fn file(name: &str, text: &str) -> SourceFile {
     SourceFile::parse(name, text)
 }
 
-/// The one finding, which must name this place.
+/// Asserts that there is exactly one finding, at `place`.
 #[track_caller]
 fn finds(problems: &[String], place: &str) {
     assert!(problems.len() == 1 && problems[0].starts_with(place), "not {place}: {problems:#?}");

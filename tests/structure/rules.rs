@@ -42,7 +42,7 @@ const PURE: &[&str] = &["types", "domain"];
 const PURE_DEPENDENCIES: &[&str] = &["ringmaster-types", "base64", "hex", "prost", "serde", "sha2"];
 const IMPURE_MODULES: &[&str] = &["env", "fs", "io", "net", "process", "thread"];
 
-/// What lies below the directory's service. An API that used it would bypass the service's rules.
+/// Items in the layers below the directory's service. An API that used them would bypass the service's rules.
 const BELOW_THE_SERVICE: &[(&str, &[&str])] = &[
     ("ringmaster_client", &["blobs"]),
     ("ringmaster_domain", &["Command", "command", "Proposal", "ReadStore", "apply"]),
@@ -206,7 +206,7 @@ pub(crate) fn descriptions(files: &[SourceFile]) -> Vec<String> {
     missing.map(|file| format!("{}:1: start with a `//!` comment that says what this is for", file.name)).collect()
 }
 
-/// Assembled at run time, so that this file does not contain them.
+/// Machine-specific path prefixes, assembled at run time so that this file does not contain them.
 pub(crate) fn machine_folders() -> [String; 2] {
     ["root", "work"].map(|name| format!("/{name}/"))
 }

@@ -1,5 +1,5 @@
-//! Reads Rust sources just far enough to see which names a file uses: comments, literals and inline test modules are
-//! left out, and trees of `use` are spelt out.
+//! A minimal Rust parser that finds the names a file uses. It skips comments, literals and inline test modules, and
+//! expands `use` trees.
 
 use std::path::{Path, PathBuf};
 
@@ -10,19 +10,19 @@ pub(crate) enum Token {
 }
 
 pub(crate) struct SourceFile {
-    /// Its path below `src`, with slashes.
+    /// The path below `src`, with slashes.
     pub(crate) name: String,
-    /// Its module path, starting with the folder of its crate: `["domain", "apply"]`.
+    /// The module path, starting with the crate's folder: `["domain", "apply"]`.
     pub(crate) module: Vec<String>,
     pub(crate) lines: usize,
-    /// Whether it starts with a `//!` comment.
+    /// Whether the file starts with a `//!` comment.
     pub(crate) has_description: bool,
     pub(crate) tokens: Vec<Token>,
     /// The line of each token, from 1.
     at_line: Vec<usize>,
 }
 
-/// A path that a file spells, with its line.
+/// A Rust path that occurs in a file, with its line.
 pub(crate) struct Used {
     pub(crate) path: Vec<String>,
     pub(crate) line: usize,
@@ -69,7 +69,7 @@ impl SourceFile {
         self.module.iter().any(|part| part == "tests" || part.ends_with("_tests"))
     }
 
-    /// The lines that have a word.
+    /// The lines that contain `word` as a token.
     pub(crate) fn lines_with(&self, word: &str) -> Vec<usize> {
         let found = self.tokens.iter().zip(&self.at_line).filter(|(token, _)| token.is(word));
         found.map(|(_, line)| *line).collect()
@@ -87,7 +87,7 @@ impl SourceFile {
             .collect()
     }
 
-    /// Every path into its own crate that the file spells, in the form of `module`.
+    /// The file's paths into its own crate, in the form of `module`.
     pub(crate) fn paths(&self) -> Vec<Used> {
         self.paths_from(|word| match word {
             "crate" => Some(self.module.iter().take(1).cloned().collect()),
@@ -97,7 +97,7 @@ impl SourceFile {
         })
     }
 
-    /// Every path into another crate that the file spells from that crate's name.
+    /// The file's paths that start with the crate `name`.
     pub(crate) fn paths_into(&self, name: &str) -> Vec<Used> {
         self.paths_from(|word| (word == name).then(|| vec![name.to_owned()]))
     }
@@ -110,7 +110,7 @@ impl SourceFile {
                 at += 1;
                 continue;
             };
-            // Only the first word of a path says where it begins.
+            // Only the first segment of a path determines its root.
             let first = at < 2 || !self.separator(at - 2);
             let Some(start) = start_of(word).filter(|_| first) else {
                 at += 1;
@@ -128,7 +128,7 @@ impl SourceFile {
         self.tokens.get(at) == Some(&Token::Mark(':')) && self.tokens.get(at + 1) == Some(&Token::Mark(':'))
     }
 
-    /// `at` stands before `::`; goes past the path or the tree of paths that follows `prefix`.
+    /// Parses the path or `use` tree that continues `prefix`. `at` starts at the `::` and ends after the tree.
     fn tree(&self, at: &mut usize, mut prefix: Vec<String>, found: &mut Vec<Used>) {
         let line = self.at_line[at.saturating_sub(1)];
         while self.separator(*at) {
@@ -270,7 +270,7 @@ fn quoted(text: &[char]) -> usize {
     at
 }
 
-/// The length of what follows `r` or `br` when it is a raw string.
+/// The length of a raw string after its prefix `word`, or `None` if this is no raw string.
 fn raw_string(word: &str, rest: &[char]) -> Option<usize> {
     if !matches!(word, "r" | "br" | "cr") {
         return None;

@@ -1,5 +1,5 @@
-//! Starting a script with all that it needs: Chromium, and `playwright-core` from npm in the versions of the lock file beside
-//! this one, fetched into the build folder.
+//! Runs a browser script with Chromium and `playwright-core`. The npm packages are pinned by the lock file in this
+//! folder and installed into the build folder.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -15,7 +15,7 @@ use ringmaster_testkit::skip::skip;
 
 /// Longer than the slowest script takes on a busy machine.
 const LIMIT: Duration = Duration::from_secs(900);
-/// What a line begins with by which a script asks for something.
+/// Marks an output line of a script as a request.
 const ASKS: &str = "ask ";
 
 pub(crate) struct Script {
@@ -25,7 +25,7 @@ pub(crate) struct Script {
 }
 
 impl Script {
-    /// Nothing, and a word about it, where there is no browser.
+    /// Finds a script and its dependencies. Skips the test and returns `None` if one is missing.
     pub(crate) fn find(name: &str) -> Option<Self> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let found =
@@ -44,7 +44,7 @@ impl Script {
         Some(Self { path: folder().join(name), browser, modules })
     }
 
-    /// Runs it to its end, and does for it what it asks for.
+    /// Runs the script to completion and passes its requests to `handler`.
     pub(crate) async fn run(self, mut cluster: Cluster, ask: impl AsyncFn(&mut Cluster, &str, &[&str]) -> String) {
         let pictures = build_folder().join("pictures");
         fs::create_dir_all(&pictures).expect("a folder for pictures");
@@ -94,7 +94,7 @@ impl Script {
     }
 }
 
-/// A script that outlives its test would keep a browser open.
+/// Kills the script on drop, so that no browser outlives its test.
 struct Child(std::process::Child);
 
 impl Drop for Child {

@@ -1,5 +1,5 @@
-//! The page in a real browser, against clusters of real processes. What a person does there is in the scripts beside this
-//! file, which drive Chromium; what happens to the machines meanwhile they ask of this side, line by line.
+//! The web page in a real browser, against real clusters. The scripts beside this file drive Chromium, and request
+//! actions on the cluster through a line protocol.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "tests print what they saw")]
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 use browser::Script;
 use ringmaster_harness::{Cluster, Setup, until};
 
-/// A person makes the first account, and does with files what one does.
+/// A user creates the first account and performs the common file operations.
 #[tokio::test(flavor = "multi_thread")]
 async fn files_come_and_go() {
     let Some(script) = Script::find("files.mjs") else { return };
@@ -51,7 +51,7 @@ async fn disks_are_grouped_by_machine() {
     script.run(cluster, ask).await;
 }
 
-/// A large file is on its way while the leader dies, and then the node that served the page.
+/// During a large transfer the leader dies, and then the node that served the page.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_page_outlives_its_nodes() {
     let Some(script) = Script::find("deaths.mjs") else { return };
@@ -98,7 +98,7 @@ async fn the_ring_shows_what_happens() {
     script.run(cluster, ask).await;
 }
 
-/// Every page, light and dark, wide and narrow: nothing that a screen reader stumbles over, and a picture for who changes it.
+/// Checks every page for accessibility in light and dark, wide and narrow layouts, and saves screenshots for review.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_page_can_be_used_by_everybody() {
     let Some(script) = Script::find("looks.mjs") else { return };
@@ -106,7 +106,7 @@ async fn every_page_can_be_used_by_everybody() {
     script.run(cluster, ask).await;
 }
 
-/// A guest follows a link with a password, and a share of a stranger waits.
+/// A guest opens a password-protected link, and a share from an unknown user awaits acceptance.
 #[tokio::test(flavor = "multi_thread")]
 async fn guests_and_strangers_are_asked_first() {
     let Some(script) = Script::find("guests.mjs") else { return };
@@ -146,7 +146,7 @@ async fn bucket_access_is_marked_and_administered() {
     script.run(cluster, ask).await;
 }
 
-/// An issuer of OpenID Connect lets somebody in, whom a name here belongs to already.
+/// An OpenID Connect login whose username belongs to an existing local account.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_logs_in_by_the_issuer() {
     let Some(script) = Script::find("issuer.mjs") else { return };
@@ -202,7 +202,7 @@ async fn start(setup: Setup) -> Cluster {
     cluster
 }
 
-/// What a script may have done to the machines. It answers with a word of what came of it.
+/// Performs an action on the cluster for a script, and returns a one-word result.
 async fn ask(cluster: &mut Cluster, what: &str, values: &[&str]) -> String {
     let at = |text: Option<&&str>| text.and_then(|text| text.parse::<usize>().ok()).expect("a number from 0 on");
     match what {

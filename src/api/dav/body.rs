@@ -14,7 +14,7 @@ use ringmaster_directory::error::ApiResult;
 use ringmaster_directory::node::App;
 use ringmaster_protocol::problem::Code;
 
-/// Twice what the properties of one entry may have.
+/// Twice the maximum size of one entry's properties.
 const MOST: usize = 128 * 1024;
 
 /// Reads an XML body, once its sender is authenticated.

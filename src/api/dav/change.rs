@@ -30,7 +30,7 @@ pub(super) async fn read(caller: &Caller, place: &Place, parts: Parts) -> Answer
     }
 }
 
-/// Whether a read failed with this code because the place is a folder.
+/// Whether a read failed with this code because the resource is a folder.
 async fn is_folder(caller: &Caller, place: &Place, failure: Code) -> ApiResult<bool> {
     match failure {
         Code::InvalidRequest => Ok(look(caller, place).await?.is_some_and(|stat| stat.content.is_none())),
@@ -96,11 +96,11 @@ fn partial_depth() -> ApiError {
     ApiError::invalid("a directory is always deleted or moved with its contents: send Depth: infinity, or omit Depth")
 }
 
-/// Where something goes, and what it may replace there.
+/// The destination of a COPY or MOVE, and whether it may be overwritten.
 struct Way {
     to: Place,
     over: Over,
-    /// What the client is told; what may be replaced is decided in the commit.
+    /// The status to report on success. The commit itself decides whether anything is replaced.
     status: StatusCode,
 }
 
@@ -122,7 +122,7 @@ async fn way(caller: &Caller, from: &Place, parts: &Parts, shown: &Shown) -> Res
     Ok(Way { to, over, status })
 }
 
-/// Something is at the destination, and is not to be replaced.
+/// Maps an existing destination that must not be overwritten to status 412.
 fn taken(error: ApiError) -> Refusal {
     Refusal::of(error, Code::AlreadyExists, StatusCode::PRECONDITION_FAILED)
 }

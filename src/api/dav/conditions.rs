@@ -1,8 +1,8 @@
-//! The header `If` (RFC 4918, section 10.4): lists of conditions, of which one has to hold, and by which clients show the tokens
-//! of their locks.
+//! The `If` header (RFC 4918, section 10.4). It contains lists of conditions, one of which must be true. Clients also
+//! submit their lock tokens in it.
 //!
-//! What holds is looked up before the change, and the list that held goes into its commit: the token that the client relies on,
-//! and the version that it has seen. So nothing can come between.
+//! The conditions are evaluated before the change. The commit checks the lock token and the version of the matching
+//! list again, so no other change can intervene.
 
 use axum::http::{HeaderMap, StatusCode};
 
@@ -19,23 +19,23 @@ use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::{Etag, LockProof, Precondition, Replace};
 use ringmaster_protocol::problem::Code;
 
-/// What tokens begin with here; what follows is the token as other doors tell it.
+/// The prefix of a WebDAV lock token. The remainder is the token as the other APIs report it.
 const TOKEN: &str = "urn:ringmaster:lock:";
-/// More lists than any client has reason to send. Each may be about another entry, which is then looked for.
+/// More lists than any client has reason to send. Each list may cost the lookup of another entry.
 const MOST_LISTS: usize = 32;
 
 pub(super) fn token_url(token: LockToken) -> String {
     format!("{TOKEN}{token}")
 }
 
-/// What a token shows. One that is not of this door opens nothing.
+/// Converts a token URL to a lock proof. A token without the WebDAV prefix matches no lock.
 pub(super) fn proof_of(url: &str) -> LockProof {
     LockToken::proof_of(url.strip_prefix(TOKEN).unwrap_or(""))
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct List<'a> {
-    /// The url of what it is about, where that is not what the request names.
+    /// The URL of the resource that the list applies to. `None` means the request's target.
     about: Option<&'a str>,
     conditions: Vec<Condition<'a>>,
 }
@@ -48,20 +48,20 @@ struct Condition<'a> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State<'a> {
-    /// It is locked, and this is the lock's token.
+    /// The resource is locked with this token.
     Locked(&'a str),
     /// The file is at this version: an entity tag with its quotes.
     Tagged(&'a str),
 }
 
-/// What a request has shown.
+/// The conditions of the matching `If` list, which the commit must check again.
 #[derive(Debug, Default)]
 pub(super) struct Shown {
-    /// The lock that the client relies on, on what the request names.
+    /// The lock on the request's target that the client relies on.
     pub(super) lock: Option<StandingLock>,
     /// The file that the list was about, and the version at which its ETag conditions held.
     seen: Option<(Place, Etag)>,
-    /// Whether the request names a file that is there.
+    /// Whether the request's target is an existing file.
     file: bool,
 }
 
@@ -79,7 +79,8 @@ impl Shown {
         self.seen.as_ref().filter(|(about, _)| about == place).map(|(_, tag)| *tag)
     }
 
-    /// What the commit must find at the request's target, according to `If` and the conditional headers of HTTP.
+    /// Returns the state that the commit requires of the request's target, according to `If` and the HTTP conditional
+    /// headers.
     pub(super) async fn expected(&self, caller: &Caller, place: &Place, headers: &HeaderMap) -> ApiResult<Expected> {
         let expected = expected_dated(caller, &place.file(), headers, modified_at).await?;
         Ok(match self.seen_at(place) {
@@ -97,14 +98,14 @@ impl Shown {
         Err(Expected::failed())
     }
 
-    /// What a copy or a move must find at its destination.
+    /// Returns the conditions that a copy or a move requires of its destination.
     pub(super) fn replacing(&self, destination: &Place) -> Replace {
         let precondition = self.seen_at(destination).map(|tag| Precondition { exists: false, one_of: vec![tag] });
         Replace { precondition, lock: None }
     }
 }
 
-/// The entry at a place, if there is one that the caller can see.
+/// Returns the entry at `target`, or `None` if it is missing or hidden from the caller.
 pub(super) async fn look(caller: &Caller, place: &Place) -> ApiResult<Option<Stat>> {
     match caller.stat(place.file()).await {
         Ok(stat) => Ok(Some(stat)),
@@ -113,7 +114,7 @@ pub(super) async fn look(caller: &Caller, place: &Place) -> ApiResult<Option<Sta
     }
 }
 
-/// Checks the conditions of a request, and has its caller show the tokens in them.
+/// Evaluates the `If` header, and attaches its lock tokens to the caller.
 pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) -> Result<(Caller, Shown), Refusal> {
     let Some(value) = headers.get("if") else { return Ok((caller, Shown::default())) };
     let lists = std::str::from_utf8(value.as_bytes()).ok().and_then(parse);
@@ -146,8 +147,8 @@ pub(super) async fn check(caller: Caller, place: &Place, headers: &HeaderMap) ->
     ))
 }
 
-/// The tokens whose locks must last until the commit: those that the list which holds has confirmed, and the others that are
-/// still valid. Another list or a `Not` may name an ended lock without making the request fail.
+/// Returns the tokens whose locks must last until the commit: those that the matching list confirmed, and any others
+/// that are still valid. Another list or a `Not` may name a released lock without failing the request.
 async fn tokens_to_show(
     caller: &Caller,
     lists: &[List<'_>],
@@ -164,7 +165,7 @@ async fn tokens_to_show(
     Ok(tokens)
 }
 
-/// What holds at a place. What is not there, or not to be seen, is neither locked nor at any version.
+/// Returns the locks and the ETag at `target`. A missing or inaccessible entry has neither.
 pub(super) async fn standing(caller: &Caller, place: &Place) -> ApiResult<Standing> {
     match caller.standing(place.at()).await {
         Err(error) if matches!(error.code, Code::NotFound | Code::Forbidden) => Ok(Standing::default()),
@@ -191,7 +192,7 @@ impl List<'_> {
         })
     }
 
-    /// What of a list that holds has to hold in the commit as well.
+    /// Extracts the conditions of a matching list that the commit must check again.
     fn shown(&self, standing: Standing, about: Place, target: &Place) -> Shown {
         let is_target = about == *target;
         let names = |lock: &StandingLock| {
@@ -207,12 +208,12 @@ impl List<'_> {
     }
 }
 
-/// Nothing where it is not valid.
+/// Parses the value of an `If` header. Returns `None` if it is invalid.
 fn parse(text: &str) -> Option<Vec<List<'_>>> {
     let (mut rest, mut about, mut lists) = (text.trim(), None, Vec::new());
     while !rest.is_empty() {
         if let Some(tagged) = rest.strip_prefix('<') {
-            // Either all lists are about something that is named, or none.
+            // Either every list has a resource tag, or none has.
             if about.is_none() && !lists.is_empty() {
                 return None;
             }

@@ -1,4 +1,4 @@
-//! Errors, with the statuses that WebDAV has for them.
+//! Maps API errors to WebDAV status codes.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -9,7 +9,7 @@ use ringmaster_protocol::problem::Code;
 
 pub(super) type Answer = Result<Response, Refusal>;
 
-/// An error that says another status here than its code does elsewhere.
+/// An API error, with an optional WebDAV status that overrides the usual status of its code.
 #[derive(Debug)]
 pub(super) struct Refusal {
     pub(super) error: ApiError,
@@ -37,7 +37,7 @@ impl Refusal {
         Self { status: Some(status), ..self }
     }
 
-    /// Says another status for errors of that code.
+    /// Converts `error`, overriding its status if it has the given `code`.
     pub(super) fn of(error: ApiError, code: Code, status: StatusCode) -> Self {
         let says = error.code == code;
         let refusal = Self::from(error);
@@ -56,7 +56,7 @@ impl IntoResponse for Refusal {
             response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(allowed));
         }
         if is_unknown {
-            // Who mounts has a window for a name and a password, and none for a token.
+            // WebDAV clients can prompt for a username and a password, but not for a token.
             let asks = HeaderValue::from_static("Basic realm=\"Ringmaster\", charset=\"UTF-8\"");
             response.headers_mut().insert(header::WWW_AUTHENTICATE, asks);
         }

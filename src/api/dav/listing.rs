@@ -1,4 +1,4 @@
-//! PROPFIND: entries with their properties, a page at a time, as they are read.
+//! PROPFIND: streams entries and their properties, one page at a time.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
@@ -27,7 +27,7 @@ use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::FileRef;
 use ringmaster_protocol::problem::Code;
 
-/// Entries of one read. A client gets all of them, whatever their number.
+/// Entries per query. The response always includes every page.
 const PAGE: usize = 500;
 const HEAD: &str = "<?xml version=\"1.0\" encoding=\"utf-8\"?>\n<D:multistatus xmlns:D=\"DAV:\">";
 const END: &str = "</D:multistatus>\n";
@@ -47,7 +47,7 @@ pub(super) async fn list(caller: Caller, place: Place, depth: Depth, wanted: Wan
     if stat.content.is_none() {
         check_finite(depth)?;
     }
-    // In somebody else's tree it would be the wrong one.
+    // The caller's quota does not apply to another user's tree.
     let asks_quota = place.is_own() && matches!(&wanted, Wanted::These(names) if names.iter().any(live::is_quota));
     let space = if asks_quota { Some(live::Space::of(&caller).await?) } else { None };
     let covering = if asks_locks(&wanted) { standing(&caller, &place).await?.locks } else { Vec::new() };
@@ -87,7 +87,7 @@ pub(super) fn multistatus(body: Body) -> Response {
     response
 }
 
-/// The whole answer for one entry.
+/// Builds a complete `multistatus` document for a single entry.
 pub(super) fn one(href: &str, found: &[(StatusCode, Vec<String>)]) -> String {
     format!("{HEAD}{}{END}", row(href, found))
 }
@@ -106,11 +106,11 @@ fn row(href: &str, found: &[(StatusCode, Vec<String>)]) -> String {
     row + "</D:response>"
 }
 
-/// How far an answer has come.
+/// The next part of a streamed PROPFIND response.
 enum Step {
-    /// The directory itself is to be sent.
+    /// The XML for the directory itself.
     First(String),
-    /// What is in it, from there on.
+    /// A page of the directory's children, starting at this cursor.
     From(Option<String>),
     Ended,
 }
@@ -173,7 +173,7 @@ impl Listing {
         Ok(rows)
     }
 
-    /// What clients have said of these entries, where it is asked for.
+    /// Fetches the dead (client-defined) properties of these entries, unless only live properties were requested.
     async fn said(&self, stats: &[Stat]) -> ApiResult<HashMap<FileId, Vec<Property>>> {
         if matches!(&self.wanted, Wanted::These(names) if names.iter().all(live::is_live)) {
             return Ok(HashMap::new());
@@ -228,7 +228,7 @@ impl Listing {
                 }
                 let parts = [(StatusCode::OK, found), (StatusCode::NOT_FOUND, missing)];
                 let parts: Vec<_> = parts.into_iter().filter(|(_, names)| !names.is_empty()).collect();
-                // An answer has at least one part.
+                // A `response` element needs at least one `propstat`.
                 if parts.is_empty() { vec![(StatusCode::OK, Vec::new())] } else { parts }
             }
         }

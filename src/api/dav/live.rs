@@ -1,4 +1,4 @@
-//! The properties that the protocol names itself (RFC 4918, section 15; RFC 4331), read from what the directory knows.
+//! Live properties (RFC 4918, section 15; RFC 4331), which the server derives from an entry's metadata.
 
 use super::xml::{DAV, Name};
 use crate::headers::condition::ETag;
@@ -10,7 +10,8 @@ use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::WallTime;
 use ringmaster_domain::response::Stat;
 
-/// Those that every entry is asked for at once. Quotas cost a read of their own, and are told to who names them.
+/// The live properties that `allprop` returns. Quota properties cost an extra query, so clients must request them by
+/// name.
 const USUAL: [&str; 8] = [
     "creationdate",
     "getcontentlength",
@@ -31,12 +32,12 @@ pub(super) fn usual() -> impl Iterator<Item = Name> {
     USUAL.iter().map(|local| Name { space: DAV.to_owned(), local: (*local).to_owned() })
 }
 
-/// Whether it is the directory's to say, and not a client's.
+/// Whether the server maintains the property, so that clients cannot set it.
 pub(super) fn is_live(name: &Name) -> bool {
     name.space == DAV && (USUAL.contains(&name.local.as_str()) || is_quota(name))
 }
 
-/// Which locks hold for the entry.
+/// Whether the property is `lockdiscovery`.
 pub(super) fn is_lock(name: &Name) -> bool {
     name.space == DAV && name.local == "lockdiscovery"
 }
@@ -68,7 +69,8 @@ pub(super) fn value_of_path_to_share(name: &str) -> Option<String> {
     (name == "resourcetype").then(|| "<D:collection/>".to_owned())
 }
 
-/// Its value, as XML; nothing where the entry has none. That of `lockdiscovery` is [`locks`](super::locks)'.
+/// Returns a live property's value as XML, or `None` if the entry lacks it. [`locks`](super::locks) builds
+/// `lockdiscovery`.
 pub(super) fn value(name: &str, stat: &Stat, space: Option<&Space>) -> Option<String> {
     let content = stat.content.as_ref();
     match name {

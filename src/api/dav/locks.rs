@@ -22,16 +22,17 @@ use ringmaster_domain::response::LockStat;
 use ringmaster_protocol::problem::Code;
 
 const LOCK_TOKEN: HeaderName = HeaderName::from_static("lock-token");
-/// What a client gets that does not say for how long, or wants one for ever, in seconds. It renews the lock before.
+/// The maximum lock timeout, also granted if the client requests none or an infinite one. Clients refresh a lock before
+/// it expires.
 const LONGEST: u64 = 3600;
-/// How often a name is looked at again that comes and goes.
+/// Maximum attempts to lock a path that other clients keep creating and deleting.
 const LOOKS: u32 = 4;
 
 /// A lock as clients see it.
 struct Active<'a> {
     depth: Option<ringmaster_domain::Depth>,
     shared: bool,
-    /// XML.
+    /// The content of the `owner` element, as XML.
     owner: &'a str,
     seconds: u64,
     token: LockToken,
@@ -66,10 +67,10 @@ impl Active<'_> {
     }
 }
 
-/// The value of `lockdiscovery` for a lock that stands. Its token opens nothing for anybody but its holder.
+/// Builds the value of `lockdiscovery` for an active lock. Only the lock's holder can use the token in it.
 pub(super) fn discovered(caller: &Caller, place: &Place, lock: &LockStat, path: &FilePath) -> String {
     let left = lock.expires_at.0.saturating_sub(caller.node().clock.agreed_ms());
-    // A lock that came by another door says nothing of its holder.
+    // A lock acquired through another API has no owner description.
     let owner = if lock.note.is_empty() { escaped(&lock.owner) } else { xml::value(&lock.note) };
     Active {
         depth: lock.depth,
@@ -114,7 +115,7 @@ pub(super) async fn lock(caller: &Caller, place: &Place, parts: &Parts, body: Bo
     Ok(response)
 }
 
-/// Locks what is there; where nothing is, an empty file that comes with its lock.
+/// Locks the entry at `target`. If there is none, creates an empty file together with its lock.
 async fn take(
     caller: &Caller,
     place: &Place,
@@ -131,7 +132,7 @@ async fn take(
         }
         match caller.lock_new(place.at(), locking.clone()).await {
             Ok(token) => return Ok((token, StatusCode::CREATED, None)),
-            // Something has come there since.
+            // Another client created the entry after the lookup.
             Err(error) if error.code == Code::AlreadyExists => {}
             Err(error) => return Err(error.into()),
         }
@@ -140,7 +141,7 @@ async fn take(
     Err(Refusal::new(StatusCode::CONFLICT, Code::AlreadyExists, detail))
 }
 
-/// Without a body the lock is there, and is to hold for longer.
+/// Handles a LOCK without a body, which refreshes an existing lock.
 async fn renew(caller: &Caller, place: &Place, seconds: u64, shown: &Shown) -> Answer {
     let Some(held) = &shown.lock else {
         let detail = "to refresh a lock, send its token in the If header; to create one, send a lockinfo body";
@@ -153,7 +154,7 @@ async fn renew(caller: &Caller, place: &Place, seconds: u64, shown: &Shown) -> A
     Ok(Active { depth, shared: held.lock.shared, owner: &owner, seconds, token, root }.answer(StatusCode::OK))
 }
 
-/// Whoever unlocks names the lock, and something that it holds for.
+/// Handles UNLOCK. The request must name the lock's token and a resource that the lock covers.
 pub(super) async fn unlock(caller: &Caller, place: &Place, headers: &HeaderMap, shown: &Shown) -> Answer {
     shown.require(caller, place, headers).await?;
     let token = headers.get(LOCK_TOKEN).and_then(|value| value.to_str().ok());
@@ -169,7 +170,7 @@ pub(super) async fn unlock(caller: &Caller, place: &Place, headers: &HeaderMap, 
     Ok(StatusCode::NO_CONTENT.into_response())
 }
 
-/// The first time that the client names and that can be. Who asks for more than that gets the longest there is.
+/// Returns the first valid duration in the `Timeout` header, limited to `MAX_TIMEOUT_SECS`.
 fn seconds(headers: &HeaderMap) -> u64 {
     let named = headers.get("timeout").and_then(|value| value.to_str().ok()).unwrap_or("");
     let known = named.split(',').find_map(|one| one.trim().strip_prefix("Second-")?.parse::<u64>().ok());

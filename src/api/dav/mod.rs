@@ -1,8 +1,8 @@
-//! WebDAV (RFC 4918, classes 1, 2 and 3), for file managers and mounts: a user's own tree at `/dav/`, and what NAME has shared at
-//! `/shared/NAME/`, under the paths that it has in that tree.
+//! WebDAV (RFC 4918, classes 1, 2 and 3), for file managers and mounts. A user's own tree is at `/dav/`. Entries that
+//! user NAME has shared are at `/shared/NAME/`, under their paths in that user's tree.
 //!
-//! Each method is one call of the service, and so one commit; only a directory is copied page by page. WebDAV is HTTP with more
-//! words: reading, bodies that are refused, and errors are `doors::http`'s.
+//! Each method is one call of the service, and so one commit; only a directory is copied page by page. Reads, refused
+//! bodies and errors are handled by the `http` module.
 
 mod body;
 mod change;
@@ -48,7 +48,7 @@ pub(super) fn router(node: App) -> Router {
     let trees = paths.into_iter().fold(Router::new(), |router, path| router.route(path, any(answer)));
     let trees =
         trees.layer(finished.clone()).layer(middleware::from_fn_with_state((node.clone(), ALLOWED), cors::allow));
-    // Explorer asks at the root whether there is WebDAV.
+    // Windows Explorer probes the root for WebDAV support.
     Router::new().route("/", options(what_there_is)).layer(finished).merge(trees).with_state(node)
 }
 

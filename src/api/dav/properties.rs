@@ -1,4 +1,4 @@
-//! PROPPATCH: what clients say of entries.
+//! PROPPATCH: sets and removes client-defined properties.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::xml::Name;
 use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::rows::Property;
 
-/// Sets and removes all that is named, or nothing of it.
+/// Applies all changes atomically.
 pub(super) async fn set(
     caller: &Caller,
     place: &Place,
@@ -22,7 +22,7 @@ pub(super) async fn set(
     headers: &HeaderMap,
     shown: &Shown,
 ) -> Answer {
-    // In the order in which they are named, so the last word on each counts.
+    // Changes are in document order, so the last change to each property wins.
     let changes: BTreeMap<Name, Option<String>> = changes.into_iter().collect();
     let element = |name: &Name| name.element("");
     let stat = caller.stat(place.file()).await?;

@@ -8,7 +8,7 @@ use super::url::{Place, split};
 use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_protocol::problem::Code;
 
-/// How far below an entry a request goes.
+/// The value of the `Depth` header: how many levels below an entry a request covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Depth {
     Zero,
@@ -16,7 +16,7 @@ pub(super) enum Depth {
     Infinity,
 }
 
-/// Everything below, where the client does not say.
+/// Parses the `Depth` header. The default is infinity.
 pub(super) fn depth(headers: &HeaderMap) -> ApiResult<Depth> {
     match headers.get("depth").map(|value| value.as_bytes().to_ascii_lowercase()).as_deref() {
         None | Some(b"infinity") => Ok(Depth::Infinity),
@@ -26,7 +26,7 @@ pub(super) fn depth(headers: &HeaderMap) -> ApiResult<Depth> {
     }
 }
 
-/// Whether what is at the destination may be replaced.
+/// Parses the `Overwrite` header: whether an existing destination may be replaced.
 pub(super) fn overwrites(headers: &HeaderMap) -> ApiResult<bool> {
     match headers.get("overwrite").map(|value| value.as_bytes().to_ascii_uppercase()).as_deref() {
         None | Some(b"T") => Ok(true),
@@ -50,7 +50,7 @@ pub(super) fn check_change(parts: &Parts) -> ApiResult<()> {
     }
 }
 
-/// Where a copy or a move goes.
+/// Parses the `Destination` header of a COPY or MOVE.
 pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
     let named = parts.headers.get("destination").filter(|value| !value.is_empty());
     let named =
@@ -78,7 +78,8 @@ pub(super) fn destination(parts: &Parts) -> Result<Place, Refusal> {
     Ok(Place::of(path)?)
 }
 
-/// Whether both name one host. Which of the two schemes it is, the connection has decided, and a proxy may have changed.
+/// Whether two authorities have the same host and port. Schemes are not compared, because a proxy may have changed the
+/// request's.
 fn same_host(called: &str, named: &str, scheme: &str) -> bool {
     let parse = |authority: &str| url::Url::parse(&format!("{scheme}://{authority}")).ok();
     match (parse(called), parse(named)) {

@@ -11,14 +11,14 @@ use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::response::Stat;
 use ringmaster_protocol::problem::Code;
 
-/// An entry of such a folder.
+/// An entry of a folder that leads to shares.
 pub(super) enum Child {
     Share(Box<Stat>),
     /// A folder with a share somewhere below it.
     Path(Place),
 }
 
-/// The entries of a folder that leads to shares, sorted by name. `None` if no share is below this place.
+/// The entries of a folder that leads to shares, sorted by name. `None` if no share is below `target`.
 pub(super) async fn children(caller: &Caller, place: &Place) -> ApiResult<Option<Vec<Child>>> {
     let Some(owner) = place.owner() else { return Ok(None) };
     // Within a share, a missing name is just missing, and the list of shares need not be read.

@@ -1,5 +1,5 @@
-//! The copy of a directory. What is in it is read page by page and copied file by file, beside the place where it is to be; it
-//! comes there in one commit, when it is whole. So what was there stays until then, whatever breaks off.
+//! COPY of a directory. Its contents are listed page by page and copied into a temporary sibling of the destination,
+//! which one commit then renames into place. An interrupted copy therefore leaves the destination unchanged.
 //!
 //! A versioned bucket is filled in place instead: there, a directory cannot be renamed onto a deleted name or under object lock,
 //! and a temporary directory would leave versions behind.
@@ -55,9 +55,10 @@ pub(super) async fn copy(
         return work.await.map_err(ApiError::internal)?;
     }
     let random = hex::encode(caller.node().clock.random::<4>());
-    // Short enough for any name that fits.
+    // The temporary name has a fixed length, so a long destination name cannot make it too long.
     let aside = parent.child(&format!(".copying-{random}"))?;
-    // It goes on, and tidies up, when its client hangs up. Until then it counts among the requests in hand.
+    // The task continues, and cleans up, even if the client disconnects. It counts as an in-flight request until it
+    // ends.
     let work = task::spawn(async move {
         let _in_hand = in_hand;
         let made = async {
@@ -130,7 +131,7 @@ async fn copy_file(caller: &Caller, file: &Stat, to: &Place) -> ApiResult<()> {
         over: Over::Nothing,
     };
     match caller.copy(copy).await {
-        // It was deleted since it was listed.
+        // The file was deleted after it was listed.
         Err(error) if error.code == Code::NotFound => Ok(()),
         copied => copied.map(drop),
     }

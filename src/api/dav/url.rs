@@ -1,4 +1,4 @@
-//! Urls, and the entries that they name.
+//! Converts between WebDAV URLs and entry paths.
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
@@ -10,10 +10,10 @@ use ringmaster_domain::terms::{FileRef, PathRef};
 
 const OWN: &str = "/dav";
 const SHARED: &str = "/shared/";
-/// What is written as it is (RFC 3986, unreserved).
+/// The bytes to percent-encode: all but the unreserved characters of RFC 3986.
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// An entry, or where one may be created.
+/// The path that a WebDAV URL names. The entry need not exist.
 #[derive(Clone, Debug)]
 pub(super) struct Place {
     at: PathRef,
@@ -73,8 +73,8 @@ impl Place {
         Self::exactly(PathRef { owner: Some(owner.to_owned()), path: FilePath::default() })
     }
 
-    /// The same place with its names in the Unicode normal form in which they are stored. macOS asks in NFD whatever a listing
-    /// said.
+    /// Converts the path's names to the Unicode normal form in which they are stored. macOS sends NFD, whichever form a
+    /// listing returned.
     pub(super) async fn resolved(mut self, caller: &Caller) -> ApiResult<Self> {
         self.at.path = caller.stored_spelling(self.at()).await?;
         Ok(self)
@@ -87,7 +87,7 @@ impl Place {
         Ok(Some(parent.child(name)?).filter(|respelled| respelled != source))
     }
 
-    /// The user whose tree it is in, unless that is the caller's own at `/dav/`. Empty for `/shared/` itself.
+    /// The owner of the tree. `None` for the caller's own tree at `/dav/`, and empty for `/shared/` itself.
     pub(super) fn owner(&self) -> Option<&str> {
         self.at.owner.as_deref()
     }
@@ -108,12 +108,12 @@ impl Place {
         Ok(Self::exactly(PathRef { owner: self.at.owner.clone(), path: FilePath::parse(path)? }))
     }
 
-    /// Whether it is in the tree of who asks.
+    /// Whether the path is in the caller's own tree.
     pub(super) const fn is_own(&self) -> bool {
         self.at.owner.is_none()
     }
 
-    /// The directory that it is in; nothing for a root.
+    /// The parent directory, or `None` for a root.
     pub(super) fn parent(&self) -> ApiResult<Option<Self>> {
         match self.at.path.split_last() {
             Some((above, _)) => self.with(&format!("/{}", above.join("/"))).map(Some),
@@ -121,18 +121,17 @@ impl Place {
         }
     }
 
-    /// What is in it under that name.
     pub(super) fn child(&self, name: &str) -> ApiResult<Self> {
         self.with(&format!("{}/{name}", self.at.path.to_string().trim_end_matches('/')))
     }
 
-    /// Whether it is that one, or somewhere below it.
+    /// Whether this path equals `other` or lies below it.
     pub(super) fn is_within(&self, other: &Self) -> bool {
         self.at.owner == other.at.owner && self.path().components().starts_with(other.path().components())
     }
 
-    /// The URL path of an entry of the same tree, with a trailing slash for a directory. The names that it has in common with
-    /// this place keep the client's spelling, because clients find a listing's own row by comparing it with their request.
+    /// The URL path of an entry of the same tree, with a trailing slash for a directory. Components shared with `self`
+    /// keep the client's spelling, because clients find a listing's own row by comparing it with their request.
     pub(super) fn href(&self, path: &FilePath, is_directory: bool) -> String {
         let mut href = match self.owner() {
             Some("") => return SHARED.to_owned(),

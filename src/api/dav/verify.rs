@@ -17,7 +17,7 @@ use ringmaster_protocol::problem::Code;
 
 /// The headers in which Finder and ownCloud clients announce the length of the file.
 const LENGTHS: [&str; 2] = ["X-Expected-Entity-Length", "OC-Total-Length"];
-/// Checksums of one request. Each costs a pass over the body.
+/// Maximum checksums per request. Each costs a pass over the body.
 const MAX_CHECKSUMS: usize = 8;
 /// The modulus of Adler-32 (RFC 1950, section 8.2), and the most bytes that can be summed in 32 bits between two reductions.
 const ADLER_MODULUS: u32 = 65_521;
@@ -73,7 +73,7 @@ struct Checksum {
     expected: Vec<u8>,
 }
 
-/// What the headers of a PUT say about its body.
+/// The length and checksums that the headers of a PUT declare for its body.
 pub(super) struct Claims {
     /// In bytes.
     pub(super) length: Option<u64>,
@@ -123,7 +123,7 @@ fn wrong_length(header: &str) -> ApiError {
     ApiError::invalid(format!("the body length does not match {header}, and nothing was stored: send it again"))
 }
 
-/// A body that ends with an error unless it matches its [`Claims`].
+/// A body that ends with an error unless it matches its [`BodyClaims`].
 pub(super) struct Verified<S> {
     body: S,
     claims: Claims,
@@ -141,7 +141,7 @@ impl<S> Verified<S> {
         (self.body, self.mismatch)
     }
 
-    /// Takes the next piece, or `None` at the end of the body.
+    /// Processes the next chunk, or `None` at the end of the body.
     fn check(&mut self, piece: Option<&Bytes>) -> ApiResult<()> {
         self.received += piece.map_or(0, |bytes| bytes.len() as u64);
         let is_wrong = |length: u64| self.received > length || (piece.is_none() && self.received < length);

@@ -1,4 +1,4 @@
-//! PUT.
+//! The WebDAV PUT handler.
 
 use axum::body::Body;
 use axum::http::request::Parts;
@@ -25,7 +25,7 @@ use ringmaster_protocol::problem::Code;
 /// Request headers with which a client sends only a part of a file. Storing that part as the file would destroy the rest.
 const PARTIAL: [&str; 4] = ["Content-Range", "Range", "X-Update-Range", "OC-Chunked"];
 
-/// What is there gets its next version, in one commit.
+/// Creates a file, or replaces an existing file with its next version, in one commit.
 pub(super) async fn put(caller: &Caller, place: &Place, parts: &Parts, body: Body, shown: &Shown) -> Answer {
     let (storing, described, claims, digests) = match read_head(caller, place, &parts.headers, shown).await {
         Ok(read) => read,
@@ -77,6 +77,6 @@ fn refused(error: ApiError, expects_absent: bool) -> Refusal {
     if expects_absent && error.code == Code::AlreadyExists {
         return Expected::failed().into();
     }
-    // A directory is in the way.
+    // The target is a directory.
     Refusal::of(error, Code::AlreadyExists, StatusCode::METHOD_NOT_ALLOWED)
 }

@@ -1,7 +1,7 @@
-//! The XML of WebDAV (RFC 4918, section 14): what is asked for, and the spelling of what is answered.
+//! Parses WebDAV request bodies and formats response elements (RFC 4918, section 14).
 //!
-//! A property is stored under `{namespace}name`, and its value as XML that stands by itself: each element in it declares its own
-//! namespace, so that it can be put into any document.
+//! A property is stored under `{namespace}name`. Its value is self-contained XML: each element declares its own
+//! namespace, so the value can be embedded in any document.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -14,7 +14,7 @@ use ringmaster_directory::error::{ApiError, ApiResult};
 
 pub(super) const DAV: &str = "DAV:";
 const XML: &str = "http://www.w3.org/XML/1998/namespace";
-/// Elements inside one another. Properties that people have are flat.
+/// Maximum nesting of elements in a value. Real properties are flat.
 const DEEPEST: usize = 32;
 const LIMITS: Limits = Limits { nodes: 20_000, attributes: 1024, attributes_in_scope: 1024 };
 /// A stored value has a namespace declaration for each of its elements and attributes.
@@ -39,12 +39,12 @@ impl Name {
         Self { space: node.tag_name().namespace().unwrap_or("").to_owned(), local: node.tag_name().name().to_owned() }
     }
 
-    /// As it is stored.
+    /// Returns the stored form, `{namespace}name`.
     pub(super) fn stored(&self) -> String {
         format!("{{{}}}{}", self.space, self.local)
     }
 
-    /// What was stored under that name. Other doors take names of any form; those that XML cannot have are not shown.
+    /// Parses a stored name. Other APIs accept any name; returns `None` if it is not a valid XML name.
     pub(super) fn of_stored(name: &str) -> Option<Self> {
         let (space, local) = match name.strip_prefix('{') {
             Some(rest) => rest.rsplit_once('}')?,
@@ -56,7 +56,7 @@ impl Name {
         valid.then(|| Self { space: space.to_owned(), local: local.to_owned() })
     }
 
-    /// An element of that name. `value` is XML already.
+    /// Builds an element with this name. `value` must already be XML.
     pub(super) fn element(&self, value: &str) -> String {
         let Self { space, local } = self;
         if space == DAV {
@@ -67,7 +67,7 @@ impl Name {
     }
 }
 
-/// Which properties a listing is to show.
+/// The properties that a PROPFIND requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
     All,
@@ -75,7 +75,7 @@ pub(super) enum Wanted {
     These(Vec<Name>),
 }
 
-/// Reads a `propfind`; without one all is wanted.
+/// Parses a `propfind` body. An empty body selects all properties.
 pub(super) fn wanted(text: &str) -> ApiResult<Wanted> {
     if text.trim().is_empty() {
         return Ok(Wanted::All);
@@ -93,7 +93,7 @@ pub(super) fn wanted(text: &str) -> ApiResult<Wanted> {
     Err(ApiError::invalid("the propfind element is empty: add prop, allprop or propname"))
 }
 
-/// Reads a `propertyupdate`: the properties in the order in which they are set, or removed where there is no value.
+/// Parses a `propertyupdate` body into changes, in document order. A value of `None` removes the property.
 pub(super) fn changes(text: &str) -> ApiResult<Vec<(Name, Option<String>)>> {
     let document = parsed(text)?;
     let root = rooted(&document, "propertyupdate")?;
@@ -186,7 +186,7 @@ fn dav_children<'a, 'text>(node: Node<'a, 'text>) -> impl Iterator<Item = Node<'
     node.children().filter(|child| child.tag_name().namespace() == Some(DAV))
 }
 
-/// Writes what is in an element, each element of it with its namespace.
+/// Serializes the children of `node`, with a namespace declaration on each element.
 fn content(node: Node<'_, '_>, deepest: usize, into: &mut String) -> ApiResult<()> {
     if deepest == 0 {
         return Err(ApiError::invalid("the value of a property is nested too deeply: use at most 32 levels"));
@@ -198,7 +198,7 @@ fn content(node: Node<'_, '_>, deepest: usize, into: &mut String) -> ApiResult<(
             let name = Name::of(child);
             let _ = write!(into, "<{} xmlns=\"{}\"", name.local, escaped(&name.space));
             for (at, attribute) in child.attributes().enumerate() {
-                // As they stand, both would be read as spaces.
+                // An XML parser would normalize a literal newline or tab in an attribute to a space.
                 let value = escaped(attribute.value()).replace('\n', "&#10;").replace('\t', "&#9;");
                 let local = attribute.name();
                 let _ = match attribute.namespace() {
@@ -215,7 +215,7 @@ fn content(node: Node<'_, '_>, deepest: usize, into: &mut String) -> ApiResult<(
     Ok(())
 }
 
-/// A stored value as XML. Other doors take any text: what is no XML is shown as that text.
+/// Returns a stored value as XML. Other APIs accept any text, so a value that is not well-formed is escaped.
 pub(super) fn value(stored: &str) -> Cow<'_, str> {
     let is_plain = !stored.contains(['<', '&', '>']) && stored.chars().all(is_allowed);
     if is_plain || parse(&format!("<v>{stored}</v>"), STORED_LIMITS).is_ok() {
@@ -324,7 +324,8 @@ mod tests {
         });
     }
 
-    /// Who reads XML compares each name with all that are in reach: as many as a body has room for would take seconds.
+    /// The XML parser compares each name with every other name in scope, so a body full of attributes would take
+    /// seconds.
     #[test]
     fn many_attributes_are_refused() {
         let many = |form: fn(usize) -> String| (0..9_000).map(form).collect::<String>();

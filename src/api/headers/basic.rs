@@ -1,4 +1,4 @@
-//! `Authorization: Basic` (RFC 7617), in which programs send both halves of an access key.
+//! `Authorization: Basic` (RFC 7617), with an access key's id as the username and its secret as the password.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use ringmaster_directory::service::caller::{Proof, SecretKey};
 use ringmaster_domain::AccessKey;
 
-/// The key in what follows the scheme; nothing where the username is none.
+/// Parses the credentials that follow the scheme. Returns `None` unless the username is an access key id.
 pub(crate) fn key(shown: &str) -> Option<Proof> {
     let decoded = String::from_utf8(STANDARD.decode(shown.trim()).ok()?).ok()?;
     let (access_key, secret_key) = decoded.split_once(':')?;

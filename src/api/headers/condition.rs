@@ -1,7 +1,7 @@
 //! Entity tags and the conditional headers (RFC 9110, sections 8.8.3 and 13).
 //!
-//! A file's tag is `"file_id-version"`: a version alone comes again after a file was deleted and made anew. It is always
-//! strong, since a version's bytes never change.
+//! A file's tag is `"file_id-version"`, because version numbers repeat when a file is deleted and recreated. The tag is
+//! always strong, since a version's bytes never change.
 
 mod change;
 
@@ -33,12 +33,12 @@ impl fmt::Display for ETag {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Tag {
     pub(crate) weak: bool,
-    /// What stands between the quotes.
+    /// The text between the quotes.
     pub(crate) opaque: String,
 }
 
 impl Tag {
-    /// Whether it is this file's, by the weak comparison: `W/"1"` and `"1"` are equal.
+    /// Compares with `current` by the weak comparison: `W/"1"` and `"1"` are equal.
     fn names(&self, current: ETag) -> bool {
         self.parsed() == Some(current)
     }
@@ -59,8 +59,8 @@ pub(crate) enum Tags {
     List(Vec<Tag>),
 }
 
-/// A conditional header that cannot be understood. It is refused rather than passed over: a client that sends one wants
-/// to be stopped in some case.
+/// A malformed conditional header. It is rejected, not ignored, because the client relies on it to prevent some
+/// requests.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the {0} header is not valid: send * or a list of entity tags in double quotes")]
 pub(crate) struct BadCondition(pub(crate) &'static str);
@@ -72,7 +72,7 @@ pub(crate) struct Conditions {
     pub(crate) if_none_match: Option<Tags>,
 }
 
-/// What the conditions come to.
+/// The result of evaluating a request's conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Proceed,
@@ -83,7 +83,7 @@ pub(crate) enum Verdict {
 }
 
 impl Conditions {
-    /// Reads the conditions on tags. `dates` reads those on dates.
+    /// Parses the ETag conditions. The `dates` module handles date conditions.
     ///
     /// # Errors
     /// When a header is not valid.
@@ -94,8 +94,8 @@ impl Conditions {
         })
     }
 
-    /// Decides in the order of RFC 9110, section 13.2.2. `current` is nothing where there is no file; `reads` says that
-    /// the method is `GET` or `HEAD`.
+    /// Evaluates the conditions in the order of RFC 9110, section 13.2.2. `current` is `None` if the file does not
+    /// exist. `is_read` is true for `GET` and `HEAD`.
     pub(crate) fn verdict(&self, current: Option<ETag>, reads: bool) -> Verdict {
         let strong = |tag: &Tag| !tag.weak && current.is_some_and(|current| tag.names(current));
         let weak = |tag: &Tag| current.is_some_and(|current| tag.names(current));
@@ -120,8 +120,8 @@ impl Conditions {
     }
 }
 
-/// Whether a `Range` header is to be obeyed as far as `If-Range` goes: without one it is, with one it takes the
-/// file's present tag. A date never matches: two versions of one second have the same.
+/// Whether the `Range` header applies: `If-Range` must be absent or equal the current tag. A date never matches,
+/// because two versions written in the same second share it.
 pub(crate) fn range_applies(headers: &HeaderMap, current: ETag) -> bool {
     let mut values = headers.get_all(IF_RANGE).iter();
     match (values.next(), values.next()) {

@@ -1,5 +1,5 @@
-//! When a file was changed, as HTTP tells and asks for it (RFC 9110, sections 8.8.2 and 13.1.3): whole seconds, and so
-//! weaker than the ETag, which goes first wherever both are sent.
+//! Modification dates and date conditions (RFC 9110, sections 8.8.2 and 13.1.3). Dates have a resolution of one second,
+//! so an ETag takes precedence when both are sent.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -12,12 +12,13 @@ use ringmaster_protocol::api::MTIME;
 /// The end of the year 9999, the last second that an HTTP date can express.
 const LAST_SECOND: u64 = 253_402_300_799;
 
-/// When a file was changed where it comes from. What cannot be read is passed over: the file is none the worse for it.
+/// Returns the modification time that the client sent. A malformed value is ignored, because it does not affect the
+/// content.
 pub(crate) fn mtime(headers: &HeaderMap) -> Option<WallTime> {
     headers.get(MTIME).and_then(|value| read_seconds(value.to_str().ok()?))
 }
 
-/// Seconds since 1970, with a fraction or without.
+/// Parses seconds since the Unix epoch, with an optional fraction.
 pub(crate) fn read_seconds(text: &str) -> Option<WallTime> {
     let (seconds, fraction) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     let thousandths: String = fraction.chars().chain("000".chars()).take(3).collect();
@@ -30,8 +31,8 @@ pub(crate) fn http_date(at: WallTime) -> String {
     httpdate::fmt_http_date(UNIX_EPOCH + Duration::from_secs((at.0 / 1000).min(LAST_SECOND)))
 }
 
-/// What the conditions of a read come to, where those by tag come to `by_tag`. A date that cannot be read is passed over,
-/// as the RFC has it.
+/// Evaluates the date conditions of a read. `by_tag` is the outcome of its ETag conditions. An invalid date is ignored,
+/// as the RFC requires.
 pub(crate) fn verdict(headers: &HeaderMap, by_tag: Verdict, modified_at: WallTime) -> Verdict {
     let date = |name| headers.get(name).and_then(|value| parse(value.to_str().ok()?));
     let changed_since = |seconds: u64| modified_at.0 / 1000 > seconds;

@@ -4,22 +4,22 @@ use std::ops::Range;
 
 use ringmaster_protocol::range::ByteRange;
 
-/// What of a representation is to be sent.
+/// The bytes of a file to send.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Wanted {
-    /// All of it, with 200.
+    /// The entire file, with 200.
     Whole,
     /// These bytes, with 206. Never empty.
     Part(Range<u64>),
-    /// None of the bytes asked for is there: 416 with `Content-Range: bytes */size`.
+    /// The range is outside the file: 416 with `Content-Range: bytes */size`.
     Unsatisfiable,
 }
 
 /// Reads a `Range` header against the `size` of the file in bytes.
 ///
-/// A header that is not valid, that counts in another unit than bytes, or that asks for several ranges is passed over,
-/// which RFC 9110 allows: the answer is the whole file. Several ranges are not worth their multipart answer here;
-/// whoever wants to resume or to read in parallel sends one range at a time.
+/// A header that is invalid, uses another unit than bytes, or has several ranges is ignored, as RFC 9110 allows, and
+/// the entire file is sent. Multipart responses are not worth supporting: clients that resume or read in parallel send
+/// one range at a time.
 pub(crate) fn wanted(header: &str, size: u64) -> Wanted {
     match ByteRange::of_header(header) {
         None => Wanted::Whole,

@@ -23,11 +23,11 @@ pub(super) const METHOD_OVERRIDE: &str = "x-http-method-override";
 const SIGNIFICANT: &str = "file_id path owner from to from_owner to_owner version version_id upload_id part offset append \
                            permanently permission password downloads expires_at ttl_ms depth group sha256 md5 etag \
                            if_match if_none_match if_version expected_version dry_run";
-/// Further JSON fields, which are ignored by mistake if they are sent in the query.
+/// Additional JSON field names. Sent in the query by mistake, they would be silently ignored.
 const BODY_FIELDS: &str = "lock_token username heir manager admin disabled all others session_id server_id node_id cancel \
                            stop within_ms renew max_bytes max_files versions_keep versions_ms trash_ms content_type";
 
-/// What one call that changes data honours. Lists are separated by spaces.
+/// The parameters and headers that a mutating endpoint supports. Lists are separated by spaces.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Accepted {
     query: &'static str,
@@ -49,7 +49,7 @@ enum Payload {
 }
 
 impl Accepted {
-    /// A call that is not listed takes strict JSON, no query and no condition.
+    /// Returns a route's supported parameters. An unlisted route takes strict JSON, no query and no conditions.
     pub(super) fn by(route: &str) -> Self {
         use Payload::{Lenient, NotJson, Strict};
         let (query, body, conditions) = match route {

@@ -16,12 +16,12 @@ use ringmaster_directory::service::caller::{Caller, Connection};
 use ringmaster_protocol::accounts::{LogIn, Signup};
 use ringmaster_protocol::api::{Account, Login};
 
-/// Whoever is not logged in.
+/// Extractor that describes a client that is not logged in.
 pub(crate) struct Stranger {
     pub(super) by: Connection,
-    /// The client's own name for its change.
+    /// The idempotency key.
     key: Option<String>,
-    /// What the client calls itself.
+    /// At most 128 characters of the `User-Agent` header.
     pub(super) agent: String,
     /// A browser sent the request without the JSON content type, so a page on any site may have caused it.
     may_be_forged: bool,
@@ -32,7 +32,7 @@ impl FromRequestParts<ApiState> for Stranger {
 
     async fn from_request_parts(parts: &mut Parts, _: &ApiState) -> Result<Self, HttpError> {
         let said = |name| parts.headers.get(name).and_then(|said| said.to_str().ok()).unwrap_or_default();
-        // `to_str` leaves visible ASCII, and tabs.
+        // `to_str` accepts only visible ASCII and tabs, so the filter removes tabs.
         let agent = said(header::USER_AGENT).chars().filter(|letter| !letter.is_control()).take(128).collect();
         let essence = said(header::CONTENT_TYPE).split(';').next().unwrap_or_default().trim();
         let says_json = essence.eq_ignore_ascii_case("application/json");

@@ -1,4 +1,4 @@
-//! `/admin/…`: what an admin changes of a running cluster.
+//! `/admin/…`: administration of a running cluster.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(crate) async fn policy(caller: Caller) -> HttpResult<Body<admin::FullPolicy>
     Ok(Body(shown(&policy, held_up)))
 }
 
-/// Answered with what holds now: a request that was sent again may have changed nothing this time.
+/// Responds with the current policy, because a retried request may have changed nothing.
 pub(crate) async fn set_policy(
     Keyed(caller): Keyed,
     Json(change): Json<admin::FullPolicyChange>,
@@ -106,7 +106,7 @@ pub(crate) async fn restart(Keyed(caller): Keyed, Json(asked): Json<admin::Resta
     Ok(Body(caller.await_return(ServerId(asked.server_id), within).await?))
 }
 
-/// Takes no key of the client's: who sends it again is told that the server is gone.
+/// Takes no idempotency key: a retry gets the error that the server no longer exists.
 pub(crate) async fn remove(caller: Caller, Json(asked): Json<admin::Remove>) -> HttpResult<StatusCode> {
     caller.remove_server(ServerId(asked.server_id)).await?;
     Ok(StatusCode::NO_CONTENT)

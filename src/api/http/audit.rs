@@ -1,4 +1,4 @@
-//! Who did what, for admins to see.
+//! `/admin/audit`: the audit log.
 
 use axum::Json as Body;
 

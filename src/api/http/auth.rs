@@ -1,5 +1,4 @@
-//! Who is calling: a user with a login token, or a program with an access key. Members of the cluster are in
-//! `doors::members`.
+//! Identifies the caller by a login token or an access key. The `members` module authenticates cluster members.
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -24,21 +23,21 @@ impl FromRequestParts<ApiState> for Caller {
     }
 }
 
-/// Whoever has sent a request.
+/// Builds the caller from a request's credentials, without verifying them.
 ///
 /// # Errors
-/// When it has neither a login token nor an access key.
+/// When the request has neither a login token nor an access key.
 pub(crate) fn sent(node: &App, headers: &HeaderMap, extensions: &Extensions) -> ApiResult<Caller> {
     let proof = proof(headers).ok_or_else(no_token)??;
     Ok(caller_of(node, proof, headers, extensions))
 }
 
-/// Whose a request is, as far as this node knows by itself.
+/// Returns the request's user, according to this node's local state only.
 pub(crate) async fn user(node: &App, parts: &Parts) -> Option<UserId> {
     sent(node, &parts.headers, &parts.extensions).ok()?.known_here().await.ok()
 }
 
-/// Checks who sends a body before more of it is read than a stranger may send.
+/// Authenticates the sender. Called before a body is read beyond the limit for unauthenticated clients.
 pub(crate) async fn sender_is_known(node: &App, parts: &Parts) -> ApiResult<()> {
     if parts.extensions.get::<Proven>().is_some() {
         return Ok(());

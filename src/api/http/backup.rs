@@ -1,4 +1,5 @@
-//! `/admin/backup/…`: the index at one log position, the bytes that it names, and the hold that keeps them meanwhile.
+//! `/admin/backup/…`: the index at one log position, the blobs that it references, and the hold that suspends their
+//! erasure.
 
 use axum::body::Body;
 use axum::http::{HeaderValue, StatusCode, header};

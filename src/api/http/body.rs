@@ -1,5 +1,4 @@
-//! The body of a `/write` or `/update`: raw, or one multipart field; and what becomes of the rest of one that is
-//! refused.
+//! Reads the body of a `/write` or `/update`: raw bytes, or one multipart field.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -21,14 +20,14 @@ use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
-/// What a file is called where the client names no better type. Clients that send a file as if it were a form
-/// (`curl --data-binary`, `wget --post-file`) did not mean it.
+/// The default content type. It also replaces the form type, which `curl --data-binary` and `wget --post-file` send for
+/// any file.
 const OCTETS: &str = "application/octet-stream";
 const FORM: &str = "application/x-www-form-urlencoded";
-/// The most bytes of a form around its file, as far as the parser has been fed: what is read before the parser has
-/// found the field counts.
+/// Maximum bytes of a form outside its file field. File bytes that the parser reads ahead, before it finds the field,
+/// count too.
 const MOST_AROUND: usize = 4 << 20;
-/// Fields before the one with the file: each costs as much as a small request.
+/// Maximum fields before the file field. Each costs as much as a small request.
 const MOST_FIELDS: u32 = 100;
 
 /// The content type under which a raw body is stored.
@@ -53,17 +52,17 @@ pub(crate) fn is_multipart(headers: &HeaderMap) -> bool {
     value.is_some_and(|value| value.starts_with(b"multipart/form-data"))
 }
 
-/// The file of a form, its bytes as they come.
+/// The file field of a multipart form, as a stream.
 pub(crate) struct MultipartFile {
     pub(crate) content_type: String,
     pub(crate) bytes: ReceiverStream,
 }
 
-/// A bounded queue as a stream.
+/// The bytes of an upload, with errors as text.
 pub(crate) type ReceiverStream = BoxStream<'static, Result<Bytes, String>>;
 
-/// Opens a multipart body at its field named `file`. The stream ends only where the form does: a form that was cut off
-/// after its file is no whole request. Its size is bounded where the bytes are counted, not here.
+/// Opens a multipart body at its field named `file`. The stream ends only when the form does, so a form that is
+/// truncated after its file is an error. The consumer limits the file's size.
 pub(crate) async fn multipart_file(parts: Parts, body: Body) -> ApiResult<MultipartFile> {
     let in_file = Arc::new(AtomicBool::new(false));
     let body = told(Lingering::new(body, &parts.headers));
@@ -72,7 +71,7 @@ pub(crate) async fn multipart_file(parts: Parts, body: Body) -> ApiResult<Multip
     let form = Multipart::from_request(request, &()).await.map_err(|error| form_error(error.body_text()))?;
     let (head, found) = tokio::sync::oneshot::channel();
     let (sender, receiver) = tokio::sync::mpsc::channel(2);
-    // A field borrows its form, so a task owns both; it ends with the request, when nobody receives any more.
+    // A field borrows its form, so one task owns both. The task ends when the request drops the receiver.
     task::spawn(feed(form, in_file, head, sender));
     let content_type = found.await.map_err(ApiError::internal)??;
     let bytes = futures_util::stream::unfold(receiver, |mut receiver| async move {
@@ -134,7 +133,7 @@ async fn feed(
     let _ = bytes.send(Err(rest)).await;
 }
 
-/// The parser does not decode a field, so its bytes would be stored as they were coded.
+/// Rejects an encoded field. The parser does not decode it, so the encoded bytes would be stored.
 fn check_field_coding(headers: &HeaderMap) -> ApiResult<()> {
     let is_plain = |coding: &[u8]| [&b"binary"[..], b"8bit", b"7bit"].iter().any(|it| it.eq_ignore_ascii_case(coding));
     if headers.get("content-transfer-encoding").is_some_and(|coding| !is_plain(coding.as_bytes())) {
@@ -143,8 +142,7 @@ fn check_field_coding(headers: &HeaderMap) -> ApiResult<()> {
     Ok(())
 }
 
-/// The parser holds what is not a field's content in memory until it is whole. So what comes before the file, and after
-/// it, is bounded.
+/// Limits the bytes before and after the file, because the parser buffers everything except a field's content.
 fn bounded_head(
     body: BoxStream<'static, Result<Bytes, String>>,
     in_file: Arc<AtomicBool>,
@@ -165,8 +163,8 @@ fn bounded_head(
     body.chain(late_end())
 }
 
-/// An end that is told one poll late. The parser (multer 3.1) reads on where it has not seen the first boundary yet, and where
-/// the whole rest of the body comes in just that moment it looks at the end alone, and takes the form for a broken one.
+/// An empty stream that ends on its second poll. Until multer 3.1 has seen the first boundary, it keeps reading. If the
+/// entire body and its end arrive in that read, it wrongly reports an incomplete form.
 fn late_end() -> impl Stream<Item = Result<Bytes, String>> + Send + 'static {
     let mut waited = false;
     futures_util::stream::poll_fn(move |cx| {
@@ -184,7 +182,7 @@ fn form_error(cause: String) -> ApiError {
         .because(cause)
 }
 
-/// Refuses bytes that are coded for the way: they would be stored as they come.
+/// Rejects content and transfer encodings, because the bytes would be stored without being decoded.
 pub(crate) fn check_codings(headers: &HeaderMap) -> ApiResult<()> {
     let codings = headers.get_all(header::CONTENT_ENCODING).iter();
     let mut codings = codings.flat_map(|value| value.as_bytes().split(|byte| *byte == b',')).map(<[u8]>::trim_ascii);
@@ -207,7 +205,7 @@ pub(crate) fn check_codings(headers: &HeaderMap) -> ApiResult<()> {
     Ok(())
 }
 
-/// The same body, with its errors as text. It was broken off by the listener where nothing came for long.
+/// Converts a body's errors to strings. It needs no timeout, because the listener aborts a stalled body.
 pub(crate) fn told<E: Display + Send + 'static>(
     body: impl Stream<Item = Result<Bytes, E>> + Send + 'static,
 ) -> BoxStream<'static, Result<Bytes, String>> {
@@ -220,7 +218,7 @@ mod tests {
 
     use super::*;
 
-    /// Nothing is there at the first look, and all of it at the second.
+    /// The first poll finds no data, and the second returns the entire form.
     #[tokio::test]
     async fn a_form_that_comes_all_at_once_between_two_looks_is_whole() {
         let form = "--x\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nbytes\r\n--x--\r\n";

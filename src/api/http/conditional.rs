@@ -13,7 +13,7 @@ use ringmaster_domain::terms::FileRef;
 use ringmaster_protocol::api::IDEMPOTENCY_KEY;
 use ringmaster_protocol::problem::Code;
 
-/// What the commit of a REST call must find.
+/// Returns the state that the commit of a REST call requires of `file`.
 ///
 /// # Errors
 /// As for [`expected_dated`]. Also when a condition needs the current entry and the request has an idempotency key: a retry
@@ -28,7 +28,7 @@ pub(crate) async fn expected(caller: &Caller, file: &FileRef, headers: &HeaderMa
     expected_dated(caller, file, headers, |stat| stat.modified_at).await
 }
 
-/// What the commit must find, for an API whose `Last-Modified` is `last_modified`.
+/// Returns the state that the commit requires of `file`. `last_modified` gives the API's `Last-Modified` date.
 ///
 /// # Errors
 /// When a header is not valid, or a condition is already known to be false.

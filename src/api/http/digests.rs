@@ -39,7 +39,7 @@ impl Algorithm {
         }
     }
 
-    /// Its name in RFC 9530, and the length of a digest in bytes.
+    /// Returns the algorithm's name in RFC 9530, and its digest length in bytes.
     const fn description(self) -> (&'static str, usize) {
         match self {
             Self::Sha256 => ("sha-256", 32),

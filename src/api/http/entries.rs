@@ -1,4 +1,4 @@
-//! Looking at entries, and changing the tree: everything about files that moves no bytes.
+//! Metadata operations: stat, list, search, mkdir, move, copy and delete.
 
 use axum::Json as Body;
 use axum::http::{HeaderMap, StatusCode};

@@ -1,4 +1,4 @@
-//! The outermost layer: every request gets an id and a deadline, and what failed its problem document.
+//! The outermost layer. It gives each request an id and a deadline, and turns errors into problem documents.
 
 use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderName, HeaderValue, Method, StatusCode, header};
@@ -18,12 +18,13 @@ use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
 use ringmaster_protocol::ticket::Ticket;
 use ringmaster_trust::Proven;
 
-/// What every link begins with.
+/// The path prefix of public links.
 const LINK: &str = "/link/";
 
-/// Seconds after which a client that met no leader, or too many others, should try again. An election takes about one.
+/// The default `Retry-After` in seconds, for a missing leader or an overloaded node. An election takes about one
+/// second.
 const RETRY_AFTER: u64 = 1;
-/// Those of HTTP and of WebDAV that are answered.
+/// The supported HTTP and WebDAV methods.
 const METHODS: [&str; 14] = [
     "GET",
     "HEAD",
@@ -40,7 +41,7 @@ const METHODS: [&str; 14] = [
     "LOCK",
     "UNLOCK",
 ];
-/// Whose callers need not be known.
+/// Paths that need no authentication.
 const STRANGERS_CALLS: [&str; 9] =
     ["/signup", "/login", "/oidc/begin", "/oidc/callback", "/oidc/login", "/healthz", "/readyz", "/", "/join"];
 
@@ -57,7 +58,7 @@ pub(crate) async fn finish<F: Future<Output = Response>>(
     let id = request_id(&request).unwrap_or_else(|| hex::encode(node.clock.random::<8>()));
     let method = request.method().clone();
     let moves_bytes = moves_bytes(&request);
-    // Whoever has the rest of a link can follow it: it is in no log.
+    // The rest of a link's path is a credential, so it must not be logged.
     let path = request.uri().path();
     let route = if path.starts_with(LINK) { LINK } else { path }.to_owned();
     let origin = request.extensions().get::<Origin>().copied();
@@ -108,7 +109,7 @@ pub(crate) async fn finish<F: Future<Output = Response>>(
     }
     expectation.settle(&mut response);
     node.count(asked, response.status().as_u16(), begun.elapsed());
-    // No browser is to find a page in what says that it is none.
+    // Browsers must not interpret another content type as HTML.
     response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     if let Ok(value) = HeaderValue::from_str(&id) {
         response.headers_mut().insert(HeaderName::from_static(REQUEST_ID), value);
@@ -116,7 +117,7 @@ pub(crate) async fn finish<F: Future<Output = Response>>(
     response
 }
 
-/// What a request asks for, as the counts have it: the methods and paths that there are, and `other`.
+/// Returns the request's metric label: its method and route, or `other` if either is unknown.
 fn call(request: &Request) -> String {
     let method = request.method().as_str();
     match request.extensions().get::<MatchedPath>() {
@@ -125,7 +126,8 @@ fn call(request: &Request) -> String {
     }
 }
 
-/// Whether it takes as long as its bytes do, or as there are files to copy. Everything else has a deadline.
+/// Whether the request's duration depends on the amount of data or on the number of files to copy. All other requests
+/// have a deadline.
 fn moves_bytes(request: &Request) -> bool {
     let (method, path) = (request.method(), request.uri().path());
     if path.starts_with("/dav") || path.starts_with("/shared/") {
@@ -142,15 +144,15 @@ fn moves_bytes(request: &Request) -> bool {
         )
 }
 
-/// Whoever sent a request, for when there is something wrong with it: of that only those are told who may call at all. Each
-/// call looks at what it was sent before it asks the state who sent it, since both come from one read.
+/// Authenticates the sender of an invalid request, so that only authenticated clients see validation errors. Handlers
+/// validate their input first, because one state read both authenticates the caller and serves the request.
 struct Asker(Option<ApiResult<Caller>>);
 
 impl Asker {
-    /// What strangers may call has nobody to ask for, and a ticket or a link speaks for itself.
+    /// The check is skipped for public paths, and for tickets and links, which carry their own credentials.
     fn of(node: &super::App, request: &Request) -> Self {
         let uri = request.uri();
-        // A member has shown who it is before its first request.
+        // The TLS handshake has already authenticated a member.
         let is_member = request.extensions().get::<Proven>().is_some();
         let is_proof = Ticket::find_in(uri.query().unwrap_or("")).is_some() || uri.path().starts_with(LINK);
         if is_member || is_proof || STRANGERS_CALLS.contains(&uri.path()) {
@@ -168,7 +170,8 @@ impl Asker {
     }
 }
 
-/// The waits of one request, each bounded by itself, must not add up to more than a client was promised.
+/// The error for a request that exceeded its overall deadline. Each wait has its own timeout, but their sum must be
+/// bounded too.
 fn late(method: &Method) -> ApiError {
     if matches!(method.as_str(), "GET" | "HEAD" | "OPTIONS" | "PROPFIND") {
         ApiError::timed_out()
@@ -177,7 +180,7 @@ fn late(method: &Method) -> ApiError {
     }
 }
 
-/// A caller may name its request itself, so that one id runs through several systems' logs.
+/// Returns the client's own request id, if it is valid. One id can then trace a request through several systems' logs.
 fn request_id(request: &Request) -> Option<String> {
     let given = request.headers().get(REQUEST_ID)?.to_str().ok()?;
     let plain = given.len() <= 64 && given.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
@@ -185,7 +188,7 @@ fn request_id(request: &Request) -> Option<String> {
 }
 
 fn problem_response(error: &ApiError, status: StatusCode, id: &str) -> Response {
-    // A door may say another status than the code has elsewhere.
+    // An API may override the error code's usual status.
     let problem = Problem { status: status.as_u16(), ..Problem::new(error.code, error.detail.clone(), id) };
     let body = serde_json::to_vec(&problem).unwrap_or_default();
     let mut response = (status, body).into_response();

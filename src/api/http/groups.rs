@@ -1,4 +1,4 @@
-//! Groups of users, with which things are shared at once.
+//! Groups, which let an entry be shared with several users at once.
 
 use axum::Json as Body;
 use axum::http::StatusCode;
@@ -19,7 +19,7 @@ pub(crate) struct GroupsQuery {
     limit: Option<usize>,
 }
 
-/// Those that the caller is in.
+/// Lists the caller's groups.
 pub(crate) async fn own(caller: Caller) -> HttpResult<Body<Groups>> {
     Ok(Body(Groups { groups: caller.groups().await?.into_iter().map(group_info).collect(), next_cursor: None }))
 }

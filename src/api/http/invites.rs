@@ -1,4 +1,4 @@
-//! Invitations: an admin gives one away, and whoever has it makes one account.
+//! Invitations. An admin issues each one, and its holder can create one account.
 
 use axum::Json as Body;
 use axum::http::StatusCode;

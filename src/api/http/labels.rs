@@ -1,4 +1,4 @@
-//! The calls of the example of a next schema (`domain::command::Label`).
+//! Endpoints for `domain::command::Label`, the example feature of a future schema.
 
 use axum::Json as Body;
 use axum::http::StatusCode;
@@ -31,7 +31,7 @@ pub(crate) async fn show(caller: Caller, Query(name): Query<FileName>) -> HttpRe
     Ok(Body(Shown { label: caller.label(file_ref(&name)?).await? }))
 }
 
-/// A directory with a label: the example of a field that came later.
+/// Creates a directory with a label. This is the example of a field added to an existing command.
 pub(crate) async fn mkdir(caller: Caller, Json(asked): Json<Set>) -> HttpResult<StatusCode> {
     caller.mkdir_with_label(path_ref(&asked.path, None)?, asked.label).await?;
     Ok(StatusCode::CREATED)

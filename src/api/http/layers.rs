@@ -23,7 +23,7 @@ pub(crate) enum Callers {
     Members,
 }
 
-/// The steps of one route.
+/// The middleware configuration of one route.
 #[derive(Clone)]
 pub(super) struct Layers {
     pub(super) node: App,

@@ -1,4 +1,4 @@
-//! What becomes of the rest of a body that is refused.
+//! Drains the unread body of a rejected request (lingering close).
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -15,19 +15,19 @@ use futures_util::{Stream, StreamExt};
 
 use ringmaster_platform::task;
 
-/// How long the rest of a refused body is read and thrown away. A client that is still sending when its connection is
-/// closed often sees only a reset, and not the answer that tells it why.
+/// Maximum time to drain a rejected body. A client that is still sending when its connection closes often sees a reset
+/// instead of the error response.
 const LINGER: Duration = Duration::from_secs(30);
-/// A client that sends nothing for so long is not waited for.
+/// Draining stops if the client sends nothing for this long.
 const LINGER_IDLE: Duration = Duration::from_secs(5);
 
-/// Whether the client waits for a word before it sends the body.
+/// Whether the client waits for `100 Continue` before it sends the body.
 pub(crate) fn expects_continue(headers: &HeaderMap) -> bool {
     headers.get(header::EXPECT).is_some_and(|value| value.as_bytes().eq_ignore_ascii_case(b"100-continue"))
 }
 
-/// Reads on and throws away what a refused client still sends, so that it gets to read why. A client that waits for
-/// `100 Continue` sends nothing after a refusal, and must not be told to.
+/// Drains a rejected body in the background, so that the client can read the error. Does nothing if the client waits
+/// for `100 Continue`, because reading would prompt it to send.
 pub(crate) fn linger(body: Body, headers: &HeaderMap) {
     if expects_continue(headers) {
         return;
@@ -37,12 +37,13 @@ pub(crate) fn linger(body: Body, headers: &HeaderMap) {
 
 /// Tracks a request whose client waits for `100 Continue`, which hyper sends when the body is first read.
 pub(super) struct Expectation {
-    /// Whether the body has been read. `None` if the client does not wait with a body.
+    /// Whether the body has been polled. `None` if the client is not waiting to send a body.
     continued: Option<Arc<AtomicBool>>,
 }
 
 impl Expectation {
-    /// A body that is refused after `100 Continue` is drained from now on, because its client is sending it.
+    /// Wraps the body so that it is drained if the request is rejected after `100 Continue`, when the client is already
+    /// sending.
     pub(super) fn watch(request: &mut Request) -> Self {
         if !expects_continue(request.headers())
             || request.version() != Version::HTTP_11
@@ -60,8 +61,8 @@ impl Expectation {
         Self { continued: Some(continued) }
     }
 
-    /// Announces the end of the connection if the body was never asked for. The client keeps that body, so its next
-    /// request would be read in its place.
+    /// Adds `Connection: close` if `100 Continue` was never sent. The client then withholds the body, so its next
+    /// request would be read as that body.
     pub(super) fn settle(self, response: &mut Response) {
         if self.continued.is_some_and(|continued| !continued.load(Ordering::Relaxed)) {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
@@ -74,12 +75,12 @@ async fn drain(mut rest: BodyDataStream) {
     let _ = tokio::time::timeout(LINGER, drain).await;
 }
 
-/// A body that is read by somebody who does not give it back, as a parser of forms. What is left of it when that ends is
-/// read on and thrown away, as [`linger`] has it.
+/// A body for consumers that take ownership of it, such as the form parser. On drop, the unread remainder is drained as
+/// in [`linger`].
 pub(crate) struct Lingering {
-    /// Nothing once it has ended.
+    /// `None` once the body has ended.
     body: Option<BodyDataStream>,
-    /// The client sends: it did not wait for a word, or was given it with the first look.
+    /// True if the client did not wait for `100 Continue`, or the first poll has sent it.
     sends: bool,
 }
 

@@ -37,7 +37,8 @@ use ringmaster_protocol::keys::{LinkQuery, Visit, key_of};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::visit::{COOKIE, LIFETIME_MS};
 
-/// A folder page shows up to 5,000 entries. The directory lists by bytes, so a larger folder is sorted page by page.
+/// A folder page shows up to 5,000 entries. Listings come in byte order, so a larger folder is in natural order only
+/// within each page.
 const LISTINGS_PER_PAGE: usize = 5;
 
 const DOWNLOAD_LIMIT_REACHED: &str = "this link has reached its download limit: ask the sender for a new one";
@@ -63,7 +64,7 @@ pub(crate) async fn open(
     told(followed.unwrap_or_else(|error| refused(error, is_person, false)))
 }
 
-/// Somebody wants to be let in.
+/// Handles the form of a link that has a password or a download limit.
 pub(crate) async fn visit(State(node): State<App>, Path(link): Path<String>, request: Request) -> Response {
     let is_person = is_person(request.headers());
     told(let_in(&node, &link, request).await.unwrap_or_else(|error| refused(error, is_person, true)))
@@ -81,13 +82,13 @@ fn is_navigation(headers: &HeaderMap) -> bool {
         && headers.get("sec-fetch-dest").is_none_or(|destination| destination == "document")
 }
 
-/// What somebody goes on to is told nothing of the link.
+/// Keeps the link's secret URL out of the `Referer` header of later requests.
 fn told(mut response: Response) -> Response {
     response.headers_mut().insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     response
 }
 
-/// Whoever follows a link.
+/// Builds a caller whose credential is the link.
 fn visitor(node: &App, link: &str, headers: &HeaderMap, extensions: &Extensions) -> ApiResult<Caller> {
     let (access_key, secret_key) = key_of(link).ok_or_else(no_link)?;
     let proof = Proof::Link(access_key, SecretKey(Arc::from(secret_key)));
@@ -203,7 +204,8 @@ async fn let_in(node: &App, link: &str, request: Request) -> ApiResult<Response>
     Ok(response)
 }
 
-/// `again` where somebody may have made a mistake.
+/// Renders an error, as a page if `wants_html`. `offer_retry` adds a "Try again" link, for mistakes such as a wrong
+/// password.
 fn refused(error: ApiError, is_person: bool, again: bool) -> Response {
     if !is_person {
         return HttpError(error).into_response();

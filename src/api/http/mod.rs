@@ -106,7 +106,7 @@ fn routes() -> Vec<Route> {
         Route::get("/all", entries::all).of(Class::Listings),
         Route::get("/list", entries::list).of(Class::Listings),
         Route::get("/search", entries::search).of(Class::Listings),
-        // It takes a slot for each read, and none while it waits.
+        // The handler takes a request slot for each read of the feed, and holds none while it waits.
         Route::get("/changes", changes::list).of(Class::Cluster),
         Route::get("/stat", entries::stat),
         Route::get("/readable", lost::readable),
@@ -119,7 +119,7 @@ fn routes() -> Vec<Route> {
         Route::post("/move", entries::r#move),
         Route::post("/copy", entries::copy),
         Route::post("/delete", entries::delete),
-        // What tus calls the creation.
+        // POST is the creation extension of tus.
         Route::with("/uploads", "GET, HEAD, POST", get(uploads::list).post(uploads::create).options(uploads::options))
             .with_method_override(),
         Route::with(

@@ -1,8 +1,8 @@
-//! Logins by an issuer of OpenID Connect.
+//! Login through an OpenID Connect identity provider.
 //!
-//! The browser takes a cookie along, which says nothing of who its user is: it is of use for ten minutes, and to these calls
-//! alone. It comes back to the page, which then asks for its session as for any other, so the session's token stands in no
-//! url, no history and no log.
+//! During the login, the browser carries a cookie that does not reveal the user, lasts ten minutes and is valid only
+//! for these endpoints. The callback redirects to the web page, which then requests a session as in any other login.
+//! The session token therefore appears in no URL, history or log.
 
 use axum::Json as Body;
 use axum::extract::State;
@@ -21,7 +21,7 @@ use ringmaster_protocol::accounts::{IssuerToken, WaysIn};
 use ringmaster_protocol::api::Login;
 use ringmaster_protocol::sign_in::{COOKIE, LIFETIME_MS};
 
-/// Where the page asks for its session.
+/// The route of the web page that requests the session.
 const PAGE: &str = "/#/oidc";
 
 /// The authorization response (RFC 6749, section 4.1.2). Other parameters are ignored.
@@ -35,13 +35,13 @@ pub(crate) struct Returned {
     error_description: Option<String>,
 }
 
-/// A browser goes to the issuer.
+/// Redirects the browser to the identity provider.
 pub(crate) async fn begin(State(node): State<App>) -> HttpResult<Response> {
     let (location, cookie) = accounts::begin_sign_in(&node).await?;
     Ok(to(&node, location.as_deref().unwrap_or(PAGE), Some(&cookie))?)
 }
 
-/// It comes back.
+/// Handles the redirect back from the identity provider.
 pub(crate) async fn callback(
     State(node): State<App>,
     headers: HeaderMap,
@@ -89,7 +89,7 @@ fn shown(headers: &HeaderMap, body: IssuerToken) -> Shown {
     body.token.map_or_else(|| Shown::Browser(cookie(headers, COOKIE).map(str::to_owned)), Shown::Token)
 }
 
-/// Sends the browser on. What it came with is in no history then, and the next page is told of no other.
+/// Redirects the browser, so that the current URL stays out of its history. The next page receives no referrer.
 fn to(node: &App, location: &str, cookie: Option<&str>) -> ApiResult<Response> {
     let mut response = StatusCode::SEE_OTHER.into_response();
     let headers = response.headers_mut();
@@ -102,13 +102,14 @@ fn to(node: &App, location: &str, cookie: Option<&str>) -> ApiResult<Response> {
     Ok(response)
 }
 
-/// The cookie has done its work.
+/// Returns headers that delete the login cookie after use.
 fn used(node: &App) -> ApiResult<AppendHeaders<[(header::HeaderName, HeaderValue); 2]>> {
     let forgotten = (header::SET_COOKIE, set(node, "", 0)?);
     Ok(AppendHeaders([forgotten, (header::CACHE_CONTROL, HeaderValue::from_static("no-store"))]))
 }
 
-/// No script reads it, and no page elsewhere has it sent but by a link, as the issuer's page does.
+/// Builds the `Set-Cookie` value. Scripts cannot read the cookie, and other sites can cause it to be sent only by
+/// navigation, as the identity provider does.
 fn set(node: &App, value: &str, seconds: u64) -> ApiResult<HeaderValue> {
     let over_tls = accounts::entrance(node).is_some_and(|(url, _)| url.starts_with("https://"));
     let secure = if over_tls { "; Secure" } else { "" };

@@ -1,4 +1,4 @@
-//! What users say of an entry, by names of their own.
+//! User-defined properties of an entry.
 
 use axum::Json as Body;
 use axum::http::{HeaderMap, StatusCode};

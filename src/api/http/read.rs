@@ -1,4 +1,4 @@
-//! `/read`: bytes out, as conditions and a range ask for them.
+//! `/read`: downloads, with conditional and range requests.
 
 use std::ops::Range;
 
@@ -41,7 +41,7 @@ pub(crate) async fn read(
     Ok(response)
 }
 
-/// The bytes of a file as conditions and a range ask for them, for every door that speaks HTTP.
+/// Serves a file's content according to the conditional and `Range` headers. REST, WebDAV and links share this logic.
 pub(crate) async fn content(
     caller: &Caller,
     file: FileRef,
@@ -52,7 +52,7 @@ pub(crate) async fn content(
     content_dated(caller, file, version, method, headers, |stat| stat.modified_at).await
 }
 
-/// As [`content`], for an API whose `Last-Modified` is `last_modified`.
+/// Like [`content`], but `last_modified` gives the `Last-Modified` date.
 pub(crate) async fn content_dated(
     caller: &Caller,
     file: FileRef,
@@ -69,18 +69,18 @@ pub(crate) async fn content_dated(
     })
 }
 
-/// What a request wants of whatever version it meets.
+/// The parts of a download request that are evaluated against the version that is opened.
 struct Asked {
     method: Method,
     headers: HeaderMap,
     last_modified: fn(&Stat) -> WallTime,
 }
 
-/// An answer without bytes of the file.
+/// The range for a response without file content.
 const NONE: Range<u64> = 0..0;
 
 impl Asked {
-    /// The answer's head, and which bytes go with it.
+    /// Returns the response head and the byte range to send.
     fn answer(&self, stat: &Stat, content: &ContentStat) -> ApiResult<(Response, Range<u64>)> {
         let etag = ETag { file_id: stat.file_id, version: content.version };
         let modified = (self.last_modified)(stat);

@@ -1,5 +1,5 @@
-//! Reading requests: JSON bodies, queries, file names, operation ids, lock tokens. What is wrong with one is said in
-//! words, never by a framework's default page.
+//! Extractors for JSON bodies, queries, file names, idempotency keys and lock tokens. Invalid input gets a descriptive
+//! error instead of axum's default response.
 
 use std::time::Duration;
 
@@ -31,15 +31,15 @@ use ringmaster_protocol::problem::Code;
 
 /// How long a JSON body may take to arrive.
 const JSON_BODY_DEADLINE: Duration = Duration::from_secs(8);
-/// Rows of a page where the caller names no limit, and the most that one may ask for.
+/// The default and the maximum number of rows per page.
 const PAGE: usize = 100;
 const LARGEST_PAGE: usize = 1000;
 
-/// How much of a body is read before its sender is known: more than any request of a stranger has.
+/// Maximum body bytes that are read before the sender is authenticated. Every valid unauthenticated request is smaller.
 pub(crate) const STRANGERS_BYTES: usize = 16 * 1024;
 
-/// A JSON body. The media type is not asked for: `curl -d` says that it sends a form. What is longer than a stranger's may
-/// be is read when its sender is known.
+/// A JSON body. The media type is not checked, because `curl -d` declares a form. The sender is authenticated before
+/// more than `MAX_UNAUTHENTICATED_BYTES` are read.
 pub(crate) struct Json<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequest<ApiState> for Json<T> {
@@ -50,7 +50,7 @@ impl<T: DeserializeOwned> FromRequest<ApiState> for Json<T> {
     }
 }
 
-/// The same of a caller who need not be known.
+/// A JSON body of an endpoint that needs no authentication, limited to `MAX_UNAUTHENTICATED_BYTES`.
 pub(crate) struct StrangersJson<T>(pub(crate) T);
 
 impl<T: DeserializeOwned> FromRequest<ApiState> for StrangersJson<T> {
@@ -134,7 +134,7 @@ pub(crate) async fn read_bounded(node: &App, request: Request, most: usize) -> A
     Err(refused)
 }
 
-/// The query, decoded.
+/// Extractor for the decoded query string.
 pub(crate) struct Query<T>(pub(crate) T);
 
 impl<T: DeserializeOwned + Send> FromRequestParts<ApiState> for Query<T> {
@@ -146,7 +146,7 @@ impl<T: DeserializeOwned + Send> FromRequestParts<ApiState> for Query<T> {
 }
 
 pub(crate) fn parse_query<T: DeserializeOwned>(uri: &axum::http::Uri) -> ApiResult<T> {
-    // The form decoder would put replacement characters in the place of what is no UTF-8, and name another file.
+    // The form decoder would replace invalid UTF-8 with replacement characters, and so name a different file.
     if percent_encoding::percent_decode_str(uri.query().unwrap_or("")).decode_utf8().is_err() {
         return Err(ApiError::invalid("the query is not UTF-8: percent-encode the UTF-8 bytes of its values"));
     }
@@ -158,7 +158,7 @@ pub(crate) fn parse_query<T: DeserializeOwned>(uri: &axum::http::Uri) -> ApiResu
     })
 }
 
-/// Who sends a change, which its client may name with an `Idempotency-Key`.
+/// The caller of a mutating request, with its optional `Idempotency-Key` and lock token attached.
 pub(crate) struct Keyed(pub(crate) Caller);
 
 impl FromRequestParts<ApiState> for Keyed {
@@ -171,12 +171,12 @@ impl FromRequestParts<ApiState> for Keyed {
     }
 }
 
-/// The client's own name for its change.
+/// Reads the `Idempotency-Key` header.
 pub(crate) fn idempotency_key(headers: &HeaderMap) -> ApiResult<Option<String>> {
     text(headers, IDEMPOTENCY_KEY)
 }
 
-/// The token of a lock, as the header has it. Where there is none, the body may have it.
+/// The value of the `Lock-Token` header. If it is absent, the body may carry the token.
 pub(crate) struct LockHeader(Option<String>);
 
 impl FromRequestParts<ApiState> for LockHeader {
@@ -196,13 +196,14 @@ impl LockHeader {
         self.0.as_deref().or(in_body.as_deref()).map(LockToken::proof_of)
     }
 
-    /// The token of a [`Keyed`] request, and a caller that shows it even if it came in the body.
+    /// Returns the caller and the lock token. A token from the body is attached to the caller, because [`KeyedCaller`]
+    /// attaches only the header's.
     pub(crate) fn shown_by(&self, caller: Caller, in_body: Option<String>) -> (Caller, Option<LockProof>) {
         let proof = self.proof(in_body);
         (caller.showing(proof.filter(|_| self.0.is_none())), proof)
     }
 
-    /// For a call that is about the lock itself.
+    /// Returns the token for a call that acts on the lock itself, and so requires one.
     pub(crate) fn required(self, in_body: Option<String>) -> ApiResult<String> {
         if self.0.is_some() && in_body.is_some() && self.0 != in_body {
             return Err(ApiError::invalid("Lock-Token and lock_token refer to different locks: send only one of them"));
@@ -212,14 +213,14 @@ impl LockHeader {
     }
 }
 
-/// What a browser has been given to bring along.
+/// Returns the value of a cookie.
 pub(crate) fn cookie<'a>(headers: &'a HeaderMap, called: &str) -> Option<&'a str> {
     let lines = headers.get_all(header::COOKIE).iter().filter_map(|line| line.to_str().ok());
     let mut pairs = lines.flat_map(|line| line.split(';')).filter_map(|pair| pair.trim().split_once('='));
     pairs.find(|(name, _)| *name == called).map(|(_, value)| value)
 }
 
-/// The value of a header that takes only one.
+/// Reads a single-valued header. Conflicting values are an error.
 pub(super) fn text(headers: &HeaderMap, name: &str) -> ApiResult<Option<String>> {
     let Some(value) = headers.get(name) else { return Ok(None) };
     if headers.get_all(name).iter().any(|other| other != value) {
@@ -229,7 +230,7 @@ pub(super) fn text(headers: &HeaderMap, name: &str) -> ApiResult<Option<String>>
     Ok(Some(text.trim().to_owned()))
 }
 
-/// Which page of a list is asked for.
+/// Validates the pagination parameters.
 pub(crate) fn paging(cursor: Option<String>, limit: Option<usize>) -> ApiResult<Paging> {
     match limit.unwrap_or(PAGE) {
         limit @ 1..=LARGEST_PAGE => Ok(Paging { cursor, limit }),

@@ -1,4 +1,4 @@
-//! For how long directories keep what is below them.
+//! Per-directory retention of old versions and trash.
 
 use axum::Json as Body;
 use axum::http::StatusCode;

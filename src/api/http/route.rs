@@ -1,4 +1,4 @@
-//! The table of calls: one path, what it takes, what answers, and what it asks of the node.
+//! Route definitions, and the router that is built from them.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -17,13 +17,13 @@ use ringmaster_directory::node::App;
 use ringmaster_directory::service::shedding::Class;
 use ringmaster_protocol::problem::Code;
 
-/// One path and what answers there.
+/// A path with its methods, handlers and load-shedding class.
 pub(crate) struct Route {
     path: &'static str,
-    /// The methods that it takes, as `Allow` has them.
+    /// The supported methods, as the value of `Allow`.
     allow: &'static str,
     answer: MethodRouter<ApiState>,
-    /// What it asks of the node: by its method, where it does not say otherwise.
+    /// The load-shedding class. The default depends on the method.
     class: Class,
     /// Whether `X-HTTP-Method-Override` replaces the method, as tus requires.
     method_override: bool,
@@ -47,7 +47,7 @@ impl Route {
         Self::with(path, "PUT, POST", put(answer.clone()).post(answer))
     }
 
-    /// Methods of its own, as `allow` has them.
+    /// Creates a route with a custom set of methods, which `allow` must list.
     pub(crate) const fn with(path: &'static str, allow: &'static str, answer: MethodRouter<ApiState>) -> Self {
         Self { path, allow, answer, class: Class::Uploads, method_override: false, accepted: None }
     }
@@ -111,7 +111,7 @@ fn overridable(methods: MethodRouter<ApiState>) -> MethodRouter<ApiState> {
     })
 }
 
-/// What a call answers to a method that it does not take. `OPTIONS` asks for just that.
+/// Responds to a method that the route lacks with the `Allow` header: 204 for `OPTIONS`, otherwise 405.
 async fn other_method(method: Method, allowed: &'static str) -> Response {
     let mut response = if method == Method::OPTIONS {
         StatusCode::NO_CONTENT.into_response()

@@ -1,13 +1,13 @@
-//! Where the body of a `/write` or `/update` goes: to the leader by a redirect, or through this node.
+//! Decides whether a `/write` or `/update` is redirected to the leader or handled by this node.
 //!
-//! Any client can store at any node. This node takes the bytes, streams them to the file servers itself and forwards only
-//! the commit. A redirect would spare the bytes one hop, but many clients cannot send a body twice: a pipe through curl, an
-//! open file in python, a stream in node. Some of them send nothing the second time and count that as a success, and none
-//! says so beforehand. So a redirect is given only where the client waits with the body (`Expect: 100-continue`) or asks
-//! for it (`Ringmaster-Routing: redirect`).
+//! Any node accepts uploads: it streams the bytes to the file servers and forwards only the commit. A redirect would
+//! save a hop, but many clients cannot send a body twice, such as curl with a pipe, Python with an open file or Node.js
+//! with a stream. Some send an empty body the second time and report success, and none announces this. So a client is
+//! redirected only if it holds the body back (`Expect: 100-continue`) or requests a redirect
+//! (`Ringmaster-Routing: redirect`).
 //!
-//! `Expect` alone says nothing of proxies: Caddy and HAProxy pass it on, and behind them the client cannot reach the
-//! leader's own address. So a redirect for `Expect` is also given only to who called this node by its own address.
+//! `Expect` does not rule out a proxy: Caddy and HAProxy forward it, and a client behind them cannot reach the leader's
+//! address. So `Expect` causes a redirect only if the client used this node's own address.
 
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -28,7 +28,7 @@ use ringmaster_protocol::api::{IDEMPOTENCY_KEY, LOCK_TOKEN, ROUTING};
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::ticket::{Ticket, TicketHolder, TicketScope};
 
-/// Headers of which a proxy adds one or the other.
+/// Headers that indicate a proxy.
 const PROXY_HEADERS: [&str; 5] = ["via", "forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip"];
 
 /// Query parameters that a redirect adds, and that its ticket signs with the rest of the query: a random value that makes
@@ -36,9 +36,9 @@ const PROXY_HEADERS: [&str; 5] = ["via", "forwarded", "x-forwarded-for", "x-forw
 const TICKET_NONCE: &str = "ticket_nonce";
 const TICKET_DIGEST: &str = "ticket_digest";
 
-/// Who sent a body, and from where it will be handled.
+/// Where an upload is handled.
 pub(crate) enum Route {
-    /// Handle it here, for this user.
+    /// This node handles the upload for the caller.
     Here(Caller),
     /// Send the client to the leader.
     Elsewhere(Response),
@@ -53,7 +53,8 @@ pub(crate) async fn route(
         Err(error) => Err((error, body)),
         Ok(Decision::Here(caller)) => Ok((Route::Here(caller), body)),
         Ok(Decision::Redirect(location)) => {
-            // Who asked for the redirect without waiting is sending already, and gets to read it.
+            // A client that requested the redirect without `Expect` is already sending. Draining the body lets it read
+            // the response.
             linger(body, &parts.headers);
             Ok((
                 Route::Elsewhere((StatusCode::TEMPORARY_REDIRECT, [(header::LOCATION, location)]).into_response()),
@@ -82,7 +83,7 @@ async fn decide(node: &App, parts: &Parts) -> ApiResult<Decision> {
         && node.settings.write_routing == WriteRouting::Redirect
         && expects_continue(&parts.headers)
         && PROXY_HEADERS.iter().all(|name| !parts.headers.contains_key(*name));
-    // A ticket names a session, which a program has none of.
+    // A ticket refers to a session, and an access key has none.
     if caller.is_program() || (asked != Some(WriteRouting::Redirect) && !offered) {
         return Ok(Decision::Here(caller));
     }
@@ -123,7 +124,7 @@ pub(super) fn holder(session: &Session) -> TicketHolder {
     TicketHolder { user_id: session.user, session: session.mark, session_ends_ms: session.wall_expires_at.0 }
 }
 
-/// What the request asks for, if it asks.
+/// Parses the optional `Ringmaster-Routing` header.
 fn asked_routing(headers: &HeaderMap) -> ApiResult<Option<WriteRouting>> {
     match headers.get(ROUTING).map(HeaderValue::as_bytes) {
         None => Ok(None),
@@ -133,12 +134,12 @@ fn asked_routing(headers: &HeaderMap) -> ApiResult<Option<WriteRouting>> {
     }
 }
 
-/// Whether the client called the node at `url` by that address, and not by one that a proxy or a forwarded port has.
+/// Whether the request's host matches the node's own `url`, and not a proxy or a forwarded port.
 fn was_called(parts: &Parts, url: &str) -> bool {
     let host = parts.headers.get(header::HOST).and_then(|host| host.to_str().ok());
     let called = parts.uri.authority().map(axum::http::uri::Authority::as_str).or(host);
     let (Some(called), Ok(own)) = (called, url::Url::parse(url)) else { return false };
-    // Which of the two it is, the connection has decided.
+    // The connection has already determined the scheme, so only host and port are compared.
     url::Url::parse(&format!("{}://{called}", own.scheme())).is_ok_and(|called| own.origin() == called.origin())
 }
 

@@ -12,7 +12,7 @@ use ringmaster_directory::service::caller::Caller;
 use ringmaster_domain::query::SessionStat;
 use ringmaster_protocol::accounts::{CallerInfo, ChangePassword, EndSessions, SessionInfo, Sessions, SetAccount};
 
-/// Who calls.
+/// Describes the caller's account and session.
 pub(crate) async fn account(caller: Caller) -> HttpResult<Body<CallerInfo>> {
     let session = caller.session().await?;
     Ok(Body(CallerInfo {

@@ -1,4 +1,4 @@
-//! Grants: what one user lets another do with a file or a whole directory.
+//! Shares: grants of access to a file or a directory tree.
 
 use axum::Json as Body;
 use axum::http::StatusCode;
@@ -24,7 +24,7 @@ pub(crate) struct SharedQuery {
     limit: Option<usize>,
 }
 
-/// Who has access to a file or a directory.
+/// Lists the users and groups that have access to a file or a directory.
 pub(crate) async fn shares(caller: Caller, Query(name): Query<FileName>) -> HttpResult<Body<Shares>> {
     let shown = |share: query::ShareStat| ShareInfo {
         username: share.username,
@@ -54,12 +54,12 @@ pub(crate) async fn given(caller: Caller, Query(asked): Query<GivenQuery>) -> Ht
     Ok(Body(GivenShares::new(page.shares.into_iter().map(shown).collect(), page.next.map(|id| id.0.to_string()))))
 }
 
-/// What others have shared with the caller.
+/// Lists the entries that others have shared with the caller.
 pub(crate) async fn shared(caller: Caller, Query(asked): Query<SharedQuery>) -> HttpResult<Body<Listing>> {
     listing(&caller, caller.shared(paging(asked.cursor, asked.limit)?).await?).await
 }
 
-/// What strangers have shared with the caller, who has not answered yet.
+/// Lists the shares that the caller has not yet accepted or declined.
 pub(crate) async fn waiting(caller: Caller) -> HttpResult<Body<WaitingShares>> {
     let shown = |share: query::WaitingShare| WaitingShare {
         file_id: share.file_id.0,

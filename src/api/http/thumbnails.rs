@@ -41,12 +41,13 @@ use ringmaster_protocol::problem::Code;
 const MAX_SOURCE_BYTES: u64 = 32 << 20;
 /// Images that are fetched and decoded at once. The node's other processors remain free for consensus and requests.
 const DECODERS: usize = 2;
-/// Requests that are being decoded or wait for a decoder, in all and per user. The web page sends four at a time.
+/// Maximum requests that are being decoded or waiting for a decoder, in total and per user. The web page sends four at
+/// a time.
 const MAX_QUEUED: usize = 64;
 const MAX_QUEUED_PER_USER: usize = 16;
 /// The longest wait for a decoder, which leaves time to decode before the request's deadline.
 const MAX_WAIT: Duration = Duration::from_secs(5);
-/// Room for about 1,500 thumbnails of photos.
+/// Enough for about 1,500 thumbnails of photos.
 const CACHE_BYTES: usize = 32 << 20;
 
 /// The handler, with the cache and the limits that its requests share.

@@ -1,5 +1,5 @@
-//! Tickets of reads, for what a browser fetches by itself: downloads, images, sound and film. It sends no login token with
-//! those, and has no cookie.
+//! Read tickets: signed URLs for downloads, images, audio and video. A browser fetches these by itself, without a login
+//! token or a cookie.
 
 pub(super) mod selection;
 
@@ -24,13 +24,13 @@ use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::ticket::{Ticket, TicketScope};
 use ringmaster_protocol::versions::{ReadTicket, TicketFor};
 
-/// What a name may have in `filename*` as it is (RFC 8187), and what every list of characters agrees on.
+/// The bytes to percent-encode. The remaining characters are safe in URLs and in `filename*` (RFC 8187).
 pub(super) const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// A longer list of names is shortened. Percent-encoding can triple its length, and proxies accept URLs of about 8 KiB.
 const MAX_PLAIN_NAMES_BYTES: usize = 1024;
 
-/// A url that reads one version of a file, the present one where none is named, or a directory as an archive.
+/// Creates a signed URL for one version of a file (by default the current one), or for a directory as a zip archive.
 pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpResult<Body<ReadTicket>> {
     let holder = holder(&caller.session().await?);
     let stat =
@@ -41,7 +41,7 @@ pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpRe
     };
     let path = if let Some(content) = &stat.content {
         let version = match asked.version {
-            // None of its bytes, but the right to them.
+            // Opening an empty range checks access to the version without reading data.
             Some(version) => {
                 let found = caller
                     .open(FileRef::Id(stat.file_id), Some(Version(version)), |_, content| Ok((content.version, 0..0)));
@@ -68,7 +68,7 @@ pub(crate) async fn make(caller: Caller, Json(asked): Json<TicketFor>) -> HttpRe
     Ok(Body(ReadTicket { url, expires_at: view::time(WallTime(holder.session_ends_ms)) }))
 }
 
-/// Who reads: by a login token or an access key, or by a ticket.
+/// The caller of a download, identified by a login token, an access key or a ticket.
 pub(crate) struct Reader(pub(crate) Caller);
 
 impl FromRequestParts<ApiState> for Reader {
@@ -82,18 +82,18 @@ impl FromRequestParts<ApiState> for Reader {
         let scope = TicketScope::read(parts.uri.path(), query);
         let holder = Ticket::verify(&node.data_key(), ticket, &scope, node.clock.agreed_ms())
             .map_err(|error| ApiError::new(Code::Unauthenticated, error.to_string()))?;
-        // Whether the session still holds is asked with the read itself.
+        // The read itself checks that the session is still valid.
         let proof = Proof::Ticket { user: holder.user_id, session: holder.session };
         Ok(Self(caller_of(&node.0, proof, &parts.headers, &parts.extensions)))
     }
 }
 
-/// Has a browser keep the file under this name, rather than show it.
+/// Builds a `Content-Disposition` that makes a browser save the file as `name`.
 pub(super) fn attachment(name: &str) -> ApiResult<HeaderValue> {
     disposition("attachment", name)
 }
 
-/// What a browser is to do with a file, and its name where it keeps it (RFC 6266).
+/// Builds a `Content-Disposition` value with a file name (RFC 6266).
 pub(super) fn disposition(kind: &str, name: &str) -> ApiResult<HeaderValue> {
     let text = format!("{kind}; filename*=UTF-8''{}", utf8_percent_encode(name, PLAIN));
     HeaderValue::from_str(&text).map_err(ApiError::internal)

@@ -1,5 +1,5 @@
-//! `/uploads`: files that come in several requests, by tus 1.0.0 (the protocol for resumable uploads that has clients in all
-//! languages), and JSON calls beside it. The IETF's draft of the same is not settled, and its clients are few.
+//! `/uploads`: resumable uploads by tus 1.0.0, which has clients in all common languages, and related JSON endpoints.
+//! The IETF draft for resumable uploads is not final, and has few clients.
 
 use std::sync::Arc;
 
@@ -85,7 +85,7 @@ fn capabilities(node: &App, allow: &'static str) -> Response {
     response
 }
 
-/// Begins an upload, and takes what the request brings of it.
+/// Creates an upload, and stores any data that the request carries.
 pub(crate) async fn create(caller: Caller, request: Request) -> HttpResult<Response> {
     let (parts, body) = request.into_parts();
     let (caller, new) = match read_creation(caller, &parts).await {
@@ -133,7 +133,7 @@ fn refuse(error: ApiError, body: Body, headers: &HeaderMap) -> HttpResult<Respon
 }
 
 async fn read_creation(caller: Caller, parts: &Parts) -> ApiResult<(Caller, NewUpload)> {
-    // Before anything is said of the request.
+    // Authenticate first, so that only known users see validation errors.
     caller.user().await?;
     let headers = &parts.headers;
     check_version(headers)?;
@@ -160,7 +160,7 @@ async fn read_creation(caller: Caller, parts: &Parts) -> ApiResult<(Caller, NewU
     Ok((caller.showing(lock).under(idempotency_key(headers)?)?, NewUpload { target, described, length }))
 }
 
-/// How far an upload has come. The offset equals the length only once the upload is a file.
+/// Reports an upload's progress. The offset equals the length only once the upload is a file.
 pub(crate) async fn head(caller: Caller, Path(id): Path<String>, asked: HeaderMap) -> HttpResult<Response> {
     let upload = caller.upload(known_id(&caller, &id).await?).await?;
     check_version_if_named(&asked)?;
@@ -171,7 +171,7 @@ pub(crate) async fn head(caller: Caller, Path(id): Path<String>, asked: HeaderMa
             let headers = response.headers_mut();
             headers.insert(EXTENT_BYTES, HeaderValue::from(extent_bytes));
             headers.insert(OFFSET, HeaderValue::from(resume_offset(found)));
-            // No offset is below a length of 0, so that length is withheld.
+            // An uncommitted upload must report an offset below its length, so a length of 0 is withheld.
             match found.upload.length.filter(|length| *length > 0) {
                 Some(length) => headers.insert(LENGTH, HeaderValue::from(length)),
                 None => headers.insert(DEFER_LENGTH, HeaderValue::from_static("1")),
@@ -197,7 +197,7 @@ pub(crate) async fn head(caller: Caller, Path(id): Path<String>, asked: HeaderMa
     Ok(response)
 }
 
-/// Takes the next bytes.
+/// Adds the request's body to an upload.
 pub(crate) async fn patch(caller: Caller, Path(id): Path<String>, request: Request) -> HttpResult<Response> {
     let (parts, body) = request.into_parts();
     let headers = &parts.headers;
@@ -234,7 +234,7 @@ pub(crate) async fn patch(caller: Caller, Path(id): Path<String>, request: Reque
     Ok(response)
 }
 
-/// Hands so many bytes on, which begin at `offset`.
+/// Stores the request's body, which begins at `offset` in the upload.
 async fn take(
     caller: &Caller,
     (found, offset, comes): (&UploadStat, u64, u64),
@@ -269,7 +269,8 @@ async fn find(caller: &Caller, id: &str, headers: &HeaderMap) -> ApiResult<Uploa
     Ok(upload)
 }
 
-/// The offset of a `PATCH`, the size of the whole if the request declares it, and its extent if it may be ahead of the upload.
+/// Returns the offset of a `PATCH`, the upload's total size if declared, and the request's extent if it may arrive out
+/// of order.
 fn read_patch(upload: &Upload, headers: &HeaderMap) -> ApiResult<(u64, Option<u64>, Option<ExtentAhead>)> {
     check_codings(headers)?;
     let offset = number(headers, OFFSET)?.ok_or_else(|| {
@@ -298,7 +299,7 @@ fn has_upload_type(headers: &HeaderMap) -> bool {
     media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case(OFFSET_OCTETS))
 }
 
-/// Gives an upload up. Conditions concern its file, which this does not touch.
+/// Aborts an upload. Conditional headers are ignored, because they concern the target file, which does not change.
 pub(crate) async fn delete(caller: Caller, Path(id): Path<String>, headers: HeaderMap) -> HttpResult<StatusCode> {
     let id = known_id(&caller, &id).await?;
     check_version_if_named(&headers)?;
@@ -341,7 +342,7 @@ fn shown(found: &UploadStat) -> UploadInfo {
     }
 }
 
-/// Makes a file of what has all its bytes: after a refusal, or as another one than it was begun for.
+/// Commits a fully received upload as a file, either after a rejected commit or to a different target.
 pub(crate) async fn finish(
     Keyed(caller): Keyed,
     lock: LockHeader,
@@ -379,7 +380,7 @@ fn describe_file(response: &mut Response, stat: &Stat) -> ApiResult<()> {
     Ok(())
 }
 
-/// Says when an upload ends, where it has not become a file.
+/// Adds `Upload-Expires` if the upload is still open.
 async fn expires(response: &mut Response, caller: &Caller, id: ContentId) -> ApiResult<()> {
     if let Ok(found) = caller.open_upload(id).await {
         response.headers_mut().insert(EXPIRES, http_date(found.upload.wall_expires_at)?);
@@ -406,7 +407,7 @@ fn number(headers: &HeaderMap, name: &str) -> ApiResult<Option<u64>> {
     number.map(Some).ok_or_else(|| ApiError::invalid(format!("{name} must be a number of bytes")))
 }
 
-/// Who is not logged in does not learn what an id looks like.
+/// Parses an upload id. Only an authenticated caller is told the expected format.
 async fn known_id(caller: &Caller, text: &str) -> ApiResult<ContentId> {
     match ContentId::parse(text) {
         Some(id) => Ok(id),

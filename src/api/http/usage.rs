@@ -1,4 +1,4 @@
-//! How much the caller has, and may have.
+//! `/usage`: the caller's storage usage and quota.
 
 use axum::Json as Body;
 

@@ -1,4 +1,4 @@
-//! What an admin does with other accounts.
+//! Administration of user accounts.
 
 use axum::Json as Body;
 use axum::http::StatusCode;
@@ -55,7 +55,7 @@ pub(crate) async fn set_quota(Keyed(caller): Keyed, Json(asked): Json<Quota>) ->
 }
 
 pub(crate) async fn remove(Keyed(caller): Keyed, Json(body): Json<RemoveUser>) -> HttpResult<Response> {
-    // An account that had next to nothing may be gone by now.
+    // The removal of a nearly empty account may already be complete.
     Ok(match caller.remove_user(body.username, body.heir).await? {
         Some(user) => (StatusCode::ACCEPTED, Body(user_info(user))).into_response(),
         None => StatusCode::NO_CONTENT.into_response(),

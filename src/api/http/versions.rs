@@ -1,4 +1,4 @@
-//! What files were, and what was deleted: looking at it, and having it back.
+//! Lists and restores old file versions and trashed entries.
 
 use axum::Json as Body;
 use axum::http::HeaderMap;

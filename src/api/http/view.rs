@@ -1,4 +1,4 @@
-//! From the domain's answers to the wire's JSON.
+//! Converts the domain's query results to the API's JSON types.
 
 use crate::media_type;
 use ringmaster_domain::response::{Access, ContentStat, LockStat, Stat};
@@ -51,8 +51,8 @@ fn lock(lock: &LockStat) -> api::LockInfo {
     api::LockInfo { owner: lock.owner.clone(), fence: lock.fence.0, expires_at: time(lock.expires_at), depth }
 }
 
-/// The first replica that counts is the primary, whatever its place in the record: that is what makes the backup of a
-/// dead primary the primary at once.
+/// Lists a file's replicas. The first usable one is the primary, whatever its position, so a backup takes over as soon
+/// as the primary fails.
 fn replicas(content: &ContentStat) -> Vec<api::ReplicaInfo> {
     let primary = content.replicas.iter().position(|replica| replica.counts);
     let role = |at| if primary.unwrap_or(0) == at { api::ReplicaRole::Primary } else { api::ReplicaRole::Backup };

@@ -1,4 +1,4 @@
-//! `/write` and `/update`: bytes in, raw or as a field of a form.
+//! `/write` and `/update`: uploads a file as a raw body or as a form field.
 
 use axum::Json as ResponseBody;
 use axum::body::Body;
@@ -42,7 +42,7 @@ enum Call {
 
 #[derive(Deserialize)]
 struct Mode {
-    /// What is there gets its next version.
+    /// Replaces an existing file with a new version.
     #[serde(default)]
     replace: bool,
 }
@@ -130,7 +130,8 @@ async fn take_raw(caller: &Caller, storing: Storing, digests: &Digests, parts: &
     stored
 }
 
-/// Of a form the media type comes with the body, which is asked for when the change could happen.
+/// Stores a form's file. Its media type is inside the body, so the write is admitted first, before any of the body is
+/// read.
 async fn take_multipart(
     caller: &Caller,
     storing: Storing,

@@ -1,8 +1,8 @@
-//! `/zip`: a directory, or some of what is in it, as one file for a person to keep.
+//! `/zip`: downloads a directory, or a selection of its entries, as one archive.
 //!
-//! The tree is walked first, so that what is too much is refused before a byte is sent. Then file after file goes out as it
-//! is by then, and not compressed: photos and films would get no smaller. What is deleted meanwhile is left out. A file's
-//! bytes come from its next copy where one fails; the download breaks off where the node dies, or a file cannot be read.
+//! The tree is walked first, so that an oversized archive is refused before any byte is sent. Each file is then sent in
+//! its current version, or skipped if it has been deleted. Nothing is compressed, because photos and videos would not
+//! shrink. A failed read continues from another copy. The download aborts if the node dies or a file is unreadable.
 
 mod names;
 mod writer;
@@ -34,9 +34,9 @@ use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::versions::ZipName;
 use writer::Writer;
 
-/// Entries of one archive. What it says of each is held until its end.
+/// Maximum entries per archive. The metadata of each stays in memory until the archive ends.
 const MOST: usize = 50_000;
-/// Bytes that are sent together, where there are as many.
+/// Output is buffered until it reaches this size or the archive ends.
 const TOGETHER: usize = 64 * 1024;
 
 pub(crate) async fn zip(Reader(caller): Reader, Query(asked): Query<ZipName>) -> HttpResult<Response> {
@@ -48,7 +48,7 @@ pub(crate) async fn zip(Reader(caller): Reader, Query(asked): Query<ZipName>) ->
     Ok(archive(caller, &directory, asked.names.as_deref(), asked.download).await?)
 }
 
-/// A directory as an archive, which a browser keeps under that name.
+/// Streams a directory as an archive, which a browser saves as `download_name`.
 pub(super) async fn archive(
     caller: Caller,
     directory: &Stat,
@@ -79,7 +79,8 @@ pub(super) async fn archive(
 #[derive(Default)]
 struct Walk {
     found: Vec<Entry>,
-    /// How many of them have their final names. The others belong to the directory that is being listed.
+    /// The number of entries in `found` that have their final names. The others belong to the directory that is being
+    /// listed.
     named: usize,
     /// Directories that are still to be listed, with their names in the archive.
     left: Vec<(FileId, String)>,
@@ -135,7 +136,8 @@ impl Walk {
         Ok(())
     }
 
-    /// Gives the entries of the directory `above` their names in the archive. Collisions show only when all are known.
+    /// Assigns archive names to the entries of the directory `parent`. Collisions can be detected only once all its
+    /// entries are known.
     fn name_added(&mut self, above: &str) {
         let added = &mut self.found[self.named..];
         let safe = names::portable(&added.iter().map(|entry| entry.name.as_str()).collect::<Vec<_>>());

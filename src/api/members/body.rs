@@ -1,4 +1,5 @@
-//! Reads the bodies of calls after whose refusal with 400 a file server exits.
+//! Reads the bodies of `/join` and `/register`. A file server exits if these return 400, so network faults need another
+//! status.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use ringmaster_protocol::problem::Code;
 const DEADLINE: Duration = Duration::from_secs(8);
 
 /// # Errors
-/// 400 for a body of more than `most_bytes`. 503 for one that is interrupted or late, which is the fault of the network.
+/// 400 for a body of more than `max_bytes`. 503 for an interrupted or late body, which is a network fault.
 pub(super) async fn read(body: Body, most_bytes: usize) -> ApiResult<Vec<u8>> {
     let incomplete = || ApiError::new(Code::Overloaded, "the body did not arrive completely: send it again");
     let reading = async {

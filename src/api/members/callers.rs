@@ -1,4 +1,4 @@
-//! Who calls at the cluster's port: members, by what their certificates say.
+//! Extractors that identify callers on the members' port by their certificates.
 
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
@@ -25,7 +25,7 @@ impl FromRequestParts<ApiState> for FileServer {
     async fn from_request_parts(parts: &mut Parts, node: &ApiState) -> Result<Self, HttpError> {
         match parts.extensions.get::<Proven>() {
             Some(Proven { identity: Identity::FileServer(uuid), key, .. }) => {
-                // A file server of a release without generations names none, and is served.
+                // A file server from a release without generations sends no stamp, and is accepted.
                 let stamp = Stamp::read(|name| parts.headers.get(name).map(|value| value.as_bytes()));
                 if let Some(stamp) = stamp.map_err(ApiError::invalid)? {
                     node.check_generation(stamp)?;

@@ -1,8 +1,8 @@
 //! The API for file servers, the lock service and operators, served at `node.peer_listen`.
 //!
-//! It is no door for users: who calls has shown a certificate, and both ends are this program. It stands beside the doors since
-//! it parses and answers as they do, with the same documents for errors, the same ids and the same deadlines as `http`; what is
-//! done about a call is `directory::members`'s.
+//! This API is not for users: callers authenticate with certificates, and both ends run this program. It lives in this
+//! crate because it shares request parsing, problem documents, request ids and deadlines with `http`. The logic is in
+//! `directory::members`.
 
 mod body;
 mod callers;
@@ -53,7 +53,7 @@ fn routes() -> Vec<Route> {
     ]
 }
 
-/// The paths that are answered here and nowhere else, with the methods that each takes.
+/// The paths that only the members' port serves, with the methods of each.
 pub fn calls() -> Vec<(&'static str, &'static str)> {
     routes().iter().map(Route::call).collect()
 }
@@ -115,7 +115,7 @@ async fn access(
     Ok(Body(membership::access(&node, asked).await?))
 }
 
-/// For a machine that has the cluster secret, and is to be a directory node.
+/// Lists the members, for a machine that has the cluster secret and is joining as a directory node.
 async fn known(State(node): State<App>, _: Operator) -> HttpResult<Body<Members>> {
     Ok(Body(membership::members(&node)?))
 }
@@ -124,7 +124,7 @@ async fn take_in(State(node): State<App>, _: Operator, Json(asked): Json<AddMemb
     Ok(nodes::shown(membership::take_in(&node, asked).await?))
 }
 
-/// For an operator who has lost the admin.
+/// Resets the admin account, for an operator who has lost access to it.
 async fn reset_admin(
     State(node): State<App>,
     _: Operator,

@@ -27,7 +27,7 @@ enum Named {
     Group(AclGrantee),
     /// An id or a name.
     Id(String),
-    /// Accounts have no addresses, so this is a name as well.
+    /// Treated as a user name, because accounts have no email addresses.
     Email(String),
 }
 
@@ -87,7 +87,7 @@ impl Stated {
         }
     }
 
-    /// Whether it may grant something to anybody but these users.
+    /// Whether the ACL may grant access to anyone other than `users`.
     pub(super) fn reaches_beyond(&self, users: &[UserId]) -> bool {
         let is_listed = |id: &str| id.parse().is_ok_and(|id| users.contains(&UserId(id)));
         match &self.0 {

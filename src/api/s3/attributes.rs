@@ -1,4 +1,4 @@
-//! `GetObjectAttributes`: what is known of an object, its parts among it, without its bytes.
+//! `GetObjectAttributes`: an object's metadata, including its parts.
 
 use bytes::Bytes;
 use s3s::dto::*;
@@ -12,14 +12,14 @@ use ringmaster_domain::attributes::Attributes;
 use ringmaster_domain::query::PieceStat;
 use ringmaster_domain::response::ContentStat;
 
-/// As many parts as an answer has.
+/// Maximum parts per response.
 const PAGE: i32 = 1000;
 
 pub(super) async fn get(door: &S3Session, input: GetObjectAttributesInput) -> S3Result<GetObjectAttributesOutput> {
     let versions::Found { stat, version_id } =
         versions::find(door, &input.bucket, &input.key, input.version_id.as_deref()).await?;
     let content = stat.content.as_ref().ok_or_else(names::no_key)?;
-    // The header has them in one line.
+    // The header lists the attributes in one comma-separated value.
     let asked = input.object_attributes.iter().flat_map(|asked| asked.as_str().split(','));
     let asked: Vec<&str> = asked.map(str::trim).collect();
     let wants = |name: &str| asked.contains(&name);
@@ -61,7 +61,8 @@ async fn parts(
     let id = version_ids::parse(input.version_id.as_deref())?;
     let found = door.caller.pieces(door.at(&object.path), id, after, limit).await;
     let found = match found {
-        // It was replaced meanwhile: what is told is of what was there, and its parts are not to be had any more.
+        // The object was replaced after the lookup. The response describes the earlier content, whose parts are no
+        // longer available.
         Ok((of, _)) if of != content.content_id => Vec::new(),
         Ok((_, found)) => found,
         Err(error) => return Err(versions::unreadable(door, &input.bucket, &object, id, error).await),
@@ -91,7 +92,7 @@ fn told(piece: &PieceStat) -> ObjectPart {
     part
 }
 
-/// The answer as Amazon has it: in this document alone an ETag stands without its quotes, which s3s does not know.
+/// Removes the quotes around the ETag. Amazon omits them in this response only, but s3s always adds them.
 pub(super) fn unquoted(answer: &[u8]) -> Option<Bytes> {
     let text = std::str::from_utf8(answer).ok()?;
     let (before, rest) = text.split_once("<ETag>")?;

@@ -1,7 +1,7 @@
 //! Request bodies, verified against the digests that their clients declare.
 //!
-//! The verdict comes after the last byte and before anything is stored. The directory computes the SHA-256 and the MD5 of an
-//! upload in one pass and gives them to [`End::verify`], so only the other checksums are computed here.
+//! Verification happens after the last byte and before the commit. The directory computes the SHA-256 and the MD5 of an
+//! upload in one pass and gives them to [`BodyVerification::verify`], so only the other checksums are computed here.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -47,7 +47,7 @@ pub(super) fn is_checksum_of_nothing(name: &str, value: &str) -> bool {
     ALGORITHMS.iter().any(|(algorithm, header)| *header == name && digest(*algorithm, b"") == value)
 }
 
-/// What a client says of the bytes that it sends.
+/// The digests and the length that a client declares for a body.
 pub(super) struct Claims {
     /// The `x-amz-content-sha256` of a body that bypasses s3s.
     payload: Option<Sha256>,
@@ -55,19 +55,19 @@ pub(super) struct Claims {
     checksum: Option<Claim>,
     /// The checksum to compute if the client sends none.
     computed: Option<Algorithm>,
-    /// Without the lines between chunks.
+    /// The length in bytes, excluding the chunk framing.
     pub(super) length: Option<u64>,
 }
 
 struct Claim {
     algorithm: Algorithm,
-    /// In base64; what is not there yet comes behind the body.
+    /// The checksum in base64. `None` while it is still expected in a trailer.
     value: Option<String>,
 }
 
 impl Claims {
     /// # Errors
-    /// When a digest is none, or there is more than one checksum.
+    /// When a digest is malformed, or there is more than one checksum.
     pub(super) fn of(headers: &HeaderMap, length: Option<i64>) -> S3Result<Self> {
         let mut names = ALGORITHMS.iter().map(|(_, name)| *name).chain(["content-md5", "x-amz-trailer"]);
         if let Some(name) = names.find(|name| headers.get_all(*name).iter().nth(1).is_some()) {
@@ -102,7 +102,8 @@ impl Claims {
         Ok(Self { payload: None, md5, checksum, computed: None, length })
     }
 
-    /// Has a checksum of `algorithm` computed and reported in [`Sums`], unless the client sends one itself.
+    /// Requests that a checksum of `algorithm` be computed and reported in [`VerifiedDigests`], unless the client sends
+    /// one itself.
     pub(super) fn or_computed(self, algorithm: Option<Algorithm>) -> Self {
         Self { computed: algorithm, ..self }
     }
@@ -123,14 +124,14 @@ pub(super) fn header(algorithm: Algorithm) -> &'static str {
     ALGORITHMS.iter().find(|(known, _)| *known == algorithm).map_or("", |(_, name)| name)
 }
 
-/// What is known of bytes once the last one has come.
+/// The digests of a body that has been received and verified.
 #[derive(Clone, Debug)]
 pub(super) struct Sums {
     pub(super) md5: Md5,
     pub(super) checksum: Option<Checksum>,
 }
 
-/// Where the end of a body is told, good or bad.
+/// A shared handle to the outcome of a body's verification.
 #[derive(Clone, Default)]
 pub(super) struct End(Arc<Mutex<Told>>);
 
@@ -164,7 +165,7 @@ impl End {
         self.told().sums.clone()
     }
 
-    /// What was wrong with the body, if that is why it broke off.
+    /// Takes the error that ended the body, if any.
     pub(super) fn error(&self) -> Option<S3Error> {
         self.told().error.take()
     }
@@ -186,7 +187,7 @@ fn hasher(algorithm: Algorithm) -> ChecksumHasher {
     sums
 }
 
-/// In base64.
+/// Returns the hasher's checksum in base64.
 fn ended(algorithm: Algorithm, hasher: ChecksumHasher) -> String {
     let sums = hasher.finalize();
     let sum = match algorithm {
@@ -206,19 +207,19 @@ pub(super) fn digest(algorithm: Algorithm, bytes: &[u8]) -> String {
     ended(algorithm, hasher)
 }
 
-/// The body of a request.
+/// A request body that computes its checksums as it is read.
 pub(super) struct Arriving {
     body: StreamingBlob,
     trailers: Option<TrailingHeaders>,
     /// `None` after the end of the body.
     received: Option<Received>,
-    /// For a body that does not go to the directory.
+    /// Present only for a body that the directory does not hash.
     hashers: Option<(Hasher, Md5Hasher)>,
     bytes: u64,
     end: End,
 }
 
-/// The claims about a body, and its checksum unless that is a SHA-256.
+/// A body's declared digests, and the hasher for its checksum unless that is a SHA-256.
 struct Received {
     claims: Claims,
     checksum: ChecksumHasher,
@@ -231,7 +232,7 @@ impl Arriving {
         (Self { hashers: Some(Default::default()), ..upload }, end)
     }
 
-    /// A body whose digests are compared only by [`End::verify`].
+    /// A body whose digests are compared only by [`BodyVerification::verify`].
     pub(super) fn upload(body: StreamingBlob, claims: Claims, trailers: Option<TrailingHeaders>) -> (Self, End) {
         let algorithm = claims.algorithm().filter(|algorithm| *algorithm != Algorithm::Sha256);
         let received = Some(Received { claims, checksum: algorithm.map_or_else(ChecksumHasher::default, hasher) });
@@ -304,7 +305,7 @@ fn payload_mismatch() -> S3Error {
     custom("XAmzContentSHA256Mismatch", StatusCode::BAD_REQUEST, message)
 }
 
-/// What s3s found wrong with a body. Its errors have no types that others can name.
+/// Classifies an s3s body error by its text, because s3s does not export the error types.
 fn broken(error: &s3s::StdError) -> S3Error {
     let text = error.to_string();
     if text.contains("SignatureMismatch") {

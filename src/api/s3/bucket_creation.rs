@@ -83,8 +83,8 @@ impl NewBucket {
     }
 }
 
-/// As in Amazon's first region, creating one's own bucket again succeeds, because programs do that at each start. It changes
-/// nothing, so it is refused if the bucket lacks a setting that the request asks for.
+/// As in Amazon's `us-east-1`, creating one's own bucket again succeeds, because programs do that at each start. The
+/// request changes nothing, so it is refused if the bucket lacks a requested setting.
 async fn check_existing(door: &S3Session, name: &str, wanted: &NewBucket, refused: ApiError) -> S3Result<()> {
     let page = door.caller.buckets(name.to_owned(), None, 1).await.map_err(|error| of(error, About::Bucket))?;
     let Some(existing) = page.buckets.first().filter(|bucket| bucket.name == name) else {

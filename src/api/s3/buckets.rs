@@ -13,12 +13,12 @@ use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::FileRef;
 use ringmaster_protocol::problem::Code;
 
-/// There is one region, and no client asks for another by this name.
+/// The only region. Its name is the clients' default.
 pub(super) const REGION: &str = ringmaster_protocol::accounts::Endpoints::S3_REGION;
 /// The most buckets in one response, as at Amazon.
 const MOST_BUCKETS: usize = 10_000;
 
-/// Finds a bucket.
+/// Returns the bucket's directory, or `NoSuchBucket`.
 async fn find(door: &S3Session, name: &str) -> S3Result<Stat> {
     let path = names::bucket(name)?;
     let stat = door.caller.stat(door.file_at(&path)).await.map_err(|error| of(error, About::Bucket))?;
@@ -34,7 +34,7 @@ pub(super) async fn check_exists(door: &S3Session, name: &str) -> S3Result<()> {
     find(door, name).await.map(drop)
 }
 
-/// The error of a call about an object. What is not there may be its bucket.
+/// Converts the error of an object operation. `NotFound` becomes `NoSuchBucket` if the bucket itself is missing.
 pub(super) async fn missing(door: &S3Session, bucket: &str, error: ApiError) -> S3Error {
     if error.code == Code::NotFound
         && let Err(missing) = check_exists(door, bucket).await
@@ -67,7 +67,7 @@ pub(super) async fn list(door: &S3Session, input: ListBucketsInput) -> S3Result<
     Ok(ListBucketsOutput { buckets: Some(found), continuation_token: after, owner: Some(owner), prefix: input.prefix })
 }
 
-/// Of a file, or of an empty directory.
+/// The parameters for deleting a file or an empty directory.
 fn deletion(file: FileRef) -> Deletion {
     Deletion { file, recursive: false, permanently: false, precondition: None, lock: None, break_locks: false }
 }
@@ -79,7 +79,8 @@ pub(super) async fn head(door: &S3Session, bucket: String) -> S3Result<HeadBucke
 
 pub(super) async fn delete(door: &S3Session, bucket: String) -> S3Result<DeleteBucketOutput> {
     let found = find(door, &bucket).await?;
-    // Listed before and aborted after the deletion: a refused request keeps them, and a new bucket of this name keeps its own.
+    // Unfinished uploads are listed before the deletion and aborted after it. A refused deletion then aborts none, and
+    // the uploads of a new bucket with this name are unaffected.
     let unfinished = uploads::in_bucket(door, &names::bucket(&bucket)?).await?;
     let deleted = door.caller.delete(deletion(FileRef::Id(found.file_id))).await;
     deleted.map_err(|error| match error.code {
@@ -90,7 +91,7 @@ pub(super) async fn delete(door: &S3Session, bucket: String) -> S3Result<DeleteB
     Ok(DeleteBucketOutput::default())
 }
 
-/// The first region has no name.
+/// Returns an empty location, which means `us-east-1`.
 pub(super) async fn location(door: &S3Session, bucket: String) -> S3Result<GetBucketLocationOutput> {
     find(door, &bucket).await.map(|_| GetBucketLocationOutput::default())
 }

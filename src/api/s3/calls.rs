@@ -1,4 +1,5 @@
-//! The handler of each S3 operation. A new operation also needs an entry in `allowed`, and its XML body one in `documents`.
+//! The handler of each S3 operation. A new operation also needs an entry in `allowed`, and another in `documents` if it
+//! has an XML body.
 
 use std::pin::Pin;
 
@@ -15,8 +16,9 @@ use super::{settings, settings_unset};
 
 type Answer<'a, T> = Pin<Box<dyn Future<Output = S3Result<S3Response<T>>> + Send + 'a>>;
 
-/// What `async_trait` would make of as many `async fn`s, but for their bodies: these have no future of their own. The compiler
-/// goes through all types of the service for each function that has one, which was a third of its time for the whole crate.
+/// Generates the signatures that `async_trait` would, but boxes each handler's future directly instead of wrapping it
+/// in an `async` block. The compiler traverses all the service's types for each such block, which costs a third of the
+/// crate's compile time.
 macro_rules! calls {
     ($($call:ident: $input:ident => $output:ident, |$door:ident, $request:ident| $answer:expr;)*) => {
         impl S3 for S3Session {

@@ -1,4 +1,4 @@
-//! The checksum of an object that came in parts: made from theirs, so that no byte is read again.
+//! Derives the checksum of a multipart object from its parts' checksums, so that no data is read again.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -15,7 +15,7 @@ use ringmaster_domain::attributes::{Algorithm, Checksum};
 use ringmaster_domain::rows::Part;
 use ringmaster_protocol::problem::Code;
 
-/// The kind that an upload was begun for is kept under this name, where its client has chosen one.
+/// The header under which an upload stores the checksum type, if its client chose one.
 pub(super) const KIND: &str = "x-amz-checksum-type";
 
 /// The checksum that the client claims for the whole object.
@@ -52,11 +52,11 @@ fn check_listed(listed: &CompletedPart, stored: &Part) -> S3Result<()> {
     Ok(())
 }
 
-/// The checksum of what is made of these parts, where all of them came with one. One that the client names has to be it, as
-/// has a size.
+/// Returns the object's checksum if every listed part has one. Also verifies the checksum and the size that the client
+/// declares.
 ///
 /// # Errors
-/// When it is another one, or cannot be told.
+/// When a declared value does not match, or cannot be verified.
 pub(super) async fn whole(
     door: &S3Session,
     id: ContentId,
@@ -70,7 +70,8 @@ pub(super) async fn whole(
         Err(error) => return Err(of(error, About::Upload)),
     };
     let chosen: Option<Vec<&Part>> = numbers.map(|number| parts.get(&number)).collect();
-    // Some are pieces already where this completion was begun before, and were looked at then; or there never were such parts.
+    // A missing part either never existed, or was already checked and attached by an earlier attempt at this
+    // completion.
     let Some(chosen) = chosen else { return Ok(None) };
     let listed = input.multipart_upload.iter().flat_map(|upload| upload.parts.iter().flatten());
     listed.zip(&chosen).try_for_each(|(listed, stored)| check_listed(listed, stored))?;
@@ -88,7 +89,7 @@ pub(super) async fn whole(
     match (made, claimed) {
         (Some((sum, parts)), Some(said)) => {
             let text = written(&sum, u32::try_from(parts).unwrap_or(0)).0;
-            // That of parts is also sent without their number.
+            // Clients may send a composite checksum without its part count suffix.
             if text == *said || text.split('-').next() == Some(said) {
                 return Ok(Some(sum));
             }
@@ -107,7 +108,7 @@ fn of_part(part: &Part) -> Option<(u64, Checksum)> {
     Some((part.size, part.attributes.as_ref()?.checksums.first()?.clone()))
 }
 
-/// Nothing where the parts have checksums of several algorithms.
+/// Combines the parts' checksums. Returns `None` if they use different algorithms.
 fn joined(parts: &[(u64, Checksum)], kind: Option<&str>) -> Option<Checksum> {
     let algorithm = parts.first()?.1.algorithm;
     if parts.iter().any(|(_, part)| part.algorithm != algorithm) {
@@ -119,7 +120,7 @@ fn joined(parts: &[(u64, Checksum)], kind: Option<&str>) -> Option<Checksum> {
         Algorithm::Crc64Nvme => Some(CrcAlgorithm::Crc64Nvme),
         Algorithm::Sha1 | Algorithm::Sha256 => None,
     };
-    // That of 64 bits is always of the whole.
+    // CRC64NVME is always a full-object checksum.
     let of_whole = kind == Some(ChecksumType::FULL_OBJECT) || algorithm == Algorithm::Crc64Nvme;
     match crc.filter(|_| of_whole) {
         Some(crc) => {

@@ -1,8 +1,8 @@
-//! Bodies in `aws-chunked`, made fit for s3s.
+//! Splits the large chunks of `aws-chunked` bodies before s3s sees them.
 //!
-//! s3s holds a whole chunk before it passes on any of it. Amazon's SDKs for Go and Rust send a file as one chunk, whatever
-//! its size. So chunks without signatures are cut into the pieces in which they come. One with a signature can be checked as a
-//! whole only, and is refused where it is too large.
+//! s3s buffers each chunk completely, and Amazon's SDKs for Go and Rust send a file of any size as one chunk. Unsigned
+//! chunks are therefore split as their bytes arrive. A signed chunk can only be verified as a whole, so an oversized
+//! one is refused.
 
 use std::collections::VecDeque;
 use std::io;
@@ -42,13 +42,13 @@ struct Chunks {
 }
 
 enum At {
-    /// In the line before a chunk, of which so much is there.
+    /// Reading a chunk's header line. Holds the bytes received so far.
     Line(Vec<u8>),
-    /// In a chunk that has so many bytes left.
+    /// Reading a chunk's data. Holds the number of bytes remaining.
     Data(u64),
-    /// In the line feed behind one, of which so many bytes are there.
+    /// Reading the CRLF after a chunk. Holds the number of its bytes consumed.
     Feed(usize),
-    /// Behind the last chunk.
+    /// Past the last chunk.
     Trailer,
 }
 
@@ -102,7 +102,7 @@ impl Chunks {
         Ok(())
     }
 
-    /// A chunk begins behind `line`.
+    /// Starts the chunk whose header is `line`.
     fn begin(&mut self, line: Vec<u8>) -> io::Result<()> {
         let digits = line.iter().take_while(|byte| byte.is_ascii_hexdigit()).count();
         let size = std::str::from_utf8(&line[..digits]).ok().and_then(|digits| u64::from_str_radix(digits, 16).ok());
@@ -149,7 +149,7 @@ mod tests {
 
     use super::*;
 
-    /// What becomes of a body that comes in pieces of so many bytes.
+    /// Rechunks a body that arrives `pieces` bytes at a time.
     async fn cut_up(kind: &'static str, text: &str, pieces: usize) -> Result<Vec<Bytes>, axum::Error> {
         let pieces: Vec<Bytes> = text.as_bytes().chunks(pieces).map(Bytes::copy_from_slice).collect();
         let body = Body::from_stream(stream::iter(pieces).map(Ok::<_, io::Error>));
@@ -214,7 +214,7 @@ mod tests {
             taken.map(|()| Vec::from(chunks.ready).concat())
         };
         ringmaster_testkit::fuzz::try_bytes(&valid, |bytes| {
-            // How it comes makes no difference.
+            // The result must not depend on how the input is split.
             for signed in [false, true] {
                 let (whole, pieces) = (cut(bytes, signed, usize::MAX), cut(bytes, signed, 3));
                 assert_eq!(whole.is_ok(), pieces.is_ok());

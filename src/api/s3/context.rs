@@ -1,4 +1,4 @@
-//! What is learnt of one request on its way, for the log and the counts.
+//! Per-request state for logs and metrics.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use s3s::path::S3Path;
 use super::error::Failed;
 use ringmaster_directory::service::shedding::InFlightRequest;
 
-/// What is learnt of a request on its way, for the log.
+/// Collects a request's operation, target and error while it is processed.
 #[derive(Clone)]
 pub(super) struct RequestContext {
     id: Arc<str>,
@@ -70,7 +70,7 @@ impl RequestContext {
         self.with(|noted| if noted.call.is_empty() { "other" } else { noted.call })
     }
 
-    /// Keeps what the log is to have of an error that goes out, and gives that the request's id.
+    /// Records an outgoing error for the log, and adds the request id to it.
     pub(super) fn note(&self, mut error: S3Error) -> S3Error {
         self.with(|noted| {
             noted.code = error.code().as_str().to_owned();
@@ -85,7 +85,7 @@ impl RequestContext {
         error
     }
 
-    /// s3s has refused the request itself, and says why in its answer alone.
+    /// Extracts the error code from a response body, the only place where s3s reports why it refused a request itself.
     pub(super) fn read_code(&self, answer: &[u8]) {
         let text = String::from_utf8_lossy(answer);
         let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
@@ -113,7 +113,7 @@ impl RequestContext {
     }
 }
 
-/// The calls that are answered, for the counts.
+/// The operations that have their own metric label. All others count as `other`.
 const CALLS: [&str; 33] = [
     "AbortMultipartUpload",
     "CompleteMultipartUpload",

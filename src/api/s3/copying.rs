@@ -23,7 +23,7 @@ use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{Etag, Precondition};
 use ringmaster_protocol::problem::Code;
 
-/// How often the conditions of a copy are evaluated while its source or destination keeps changing.
+/// Maximum attempts at a copy whose source or destination keeps changing.
 const ATTEMPTS: u32 = 8;
 
 /// The source of a copy, with the conditions on it.

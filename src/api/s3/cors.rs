@@ -22,7 +22,7 @@ use ringmaster_domain::rows::{Cors, CorsRule};
 
 pub(super) mod calls;
 
-/// What `s3.cors_origins` allows.
+/// The methods, exposed headers and preflight lifetime for the origins in `s3.cors_origins`.
 const METHODS: [&str; 5] = ["GET", "HEAD", "PUT", "POST", "DELETE"];
 const EXPOSED: &str = "ETag, Accept-Ranges, Content-Range, Content-Disposition, Content-Encoding, x-amz-request-id, \
     x-amz-checksum-crc32, x-amz-checksum-crc32c, x-amz-checksum-crc64nvme, x-amz-checksum-sha1, x-amz-checksum-sha256, \
@@ -33,11 +33,11 @@ const VARIES: HeaderValue =
 /// The most headers that a preflight may ask about. Each is compared with every pattern of every rule.
 const MAX_ASKED_HEADERS: usize = 100;
 
-/// What a page asks to do.
+/// The origin, method and headers of a cross-origin request or its preflight.
 pub(super) struct CrossOrigin {
     origin: String,
     method: String,
-    /// In lower case.
+    /// The requested header names, in lower case.
     headers: Vec<String>,
     presigned_key: Option<String>,
 }
@@ -86,7 +86,8 @@ impl CrossOrigin {
         Some(Self { origin, method: method.to_owned(), headers, presigned_key: signed::presigned_key(&head.uri) })
     }
 
-    /// The headers that let the page read a response, if it may. Without readable rules it may not.
+    /// Returns the CORS headers of a response. They grant nothing if the origin is not allowed or the rules cannot be
+    /// read.
     pub(super) async fn response_headers(
         &self,
         node: &App,

@@ -19,11 +19,11 @@ use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::Precondition;
 use ringmaster_protocol::problem::Code;
 
-/// Objects of one request that are deleted at once.
+/// Maximum concurrent deletions within one request.
 const DELETED_AT_ONCE: usize = 32;
-/// The most that one request may name.
+/// Maximum objects in a `DeleteObjects` request.
 const MOST_DELETED: usize = 1000;
-/// How often an object is looked at that changes under its deletion.
+/// Maximum attempts to delete an object that keeps changing.
 const LOOKS: u32 = 4;
 
 pub(super) async fn delete(door: &S3Session, request: S3Request<DeleteObjectInput>) -> S3Result<DeleteObjectOutput> {
@@ -71,7 +71,7 @@ async fn check_forced(door: &S3Session, input: &DeleteObjectInput) -> S3Result<(
     }
 }
 
-/// What an object has to be for its deletion.
+/// The conditions that an object must meet to be deleted.
 struct Expected {
     tag: Option<ETagCondition>,
     /// Seconds since the Unix epoch.
@@ -142,7 +142,7 @@ impl Removal<'_> {
             }
             let deletion = ObjectDeletion { at, version, precondition, bypass_governance, origin: self.origin.clone() };
             match door.caller.delete_object(deletion).await {
-                // A key that is merely absent succeeds, so this one is out of the caller's reach.
+                // Deleting an absent key succeeds, so `NotFound` means that the caller has no access to the key.
                 Err(error) if error.code == Code::NotFound => {
                     check_exists(door, self.bucket).await?;
                     return Err(s3_error!(AccessDenied, "the access key or the share does not cover this key"));

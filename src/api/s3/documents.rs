@@ -25,7 +25,7 @@ const MAX_BYTES: usize = 8 << 20;
 const MAX_INLINE_BYTES: usize = 32 << 10;
 /// Enough for 1,000 indented objects of `DeleteObjects`, each element with a namespace declaration.
 const LIMITS: Limits = Limits { nodes: 25_000, attributes: 10_000, attributes_in_scope: 32 };
-/// The same for 10,000 parts or 1,000 lifecycle rules.
+/// Enough for 10,000 parts or 1,000 lifecycle rules, indented and with namespace declarations.
 const LONG_LIST_LIMITS: Limits = Limits { nodes: 250_000, attributes: 50_000, ..LIMITS };
 
 /// The body that s3s has parsed, for a handler that needs an element for which s3s has no field.
@@ -82,7 +82,7 @@ fn claims(operation: &str, headers: &HeaderMap) -> S3Result<Claims> {
     if operation != "CompleteMultipartUpload" {
         return Claims::of(headers, length);
     }
-    // Its checksum headers are about the object.
+    // The checksum headers of `CompleteMultipartUpload` describe the object, not the request body.
     let md5 = headers.iter().filter(|(name, _)| name.as_str() == "content-md5");
     Claims::of(&md5.map(|(name, value)| (name.clone(), value.clone())).collect(), length)
 }

@@ -1,4 +1,4 @@
-//! Our errors in the words of S3.
+//! Converts API errors to S3 errors.
 
 use std::borrow::Cow;
 
@@ -8,7 +8,7 @@ use s3s::{S3Error, S3ErrorCode};
 use ringmaster_directory::error::ApiError;
 use ringmaster_protocol::problem::Code;
 
-/// What a request was about, where the same refusal has several names in S3.
+/// The kind of resource that a request targets. It selects among S3's codes for the same error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum About {
     Bucket,
@@ -16,8 +16,8 @@ pub(super) enum About {
     Upload,
 }
 
-/// Clients decide by the code, and send again what failed with 500, 502, 503 or 504. So only what may go well the next time
-/// has one of these.
+/// Converts an API error. Clients retry after 500, 502, 503 and 504, so only errors that a retry may resolve get those
+/// statuses.
 pub(super) fn of(error: ApiError, about: About) -> S3Error {
     let code = match (error.code, about) {
         (Code::NotFound, About::Bucket) => S3ErrorCode::NoSuchBucket,
@@ -28,7 +28,7 @@ pub(super) fn of(error: ApiError, about: About) -> S3Error {
         (Code::InvalidPath, _) => S3ErrorCode::InvalidArgument,
         (Code::InvalidRequest, _) => S3ErrorCode::InvalidRequest,
         (Code::Unauthenticated, _) => S3ErrorCode::InvalidAccessKeyId,
-        // S3 has no name for a lock that somebody else holds.
+        // S3 has no error code for a lock that another client holds.
         (Code::Forbidden | Code::Locked, _) => S3ErrorCode::AccessDenied,
         (Code::MethodNotAllowed, _) => S3ErrorCode::MethodNotAllowed,
         (Code::AlreadyExists | Code::NotEmpty | Code::ChangeUnderWay | Code::OffsetConflict, _) => {
@@ -83,14 +83,14 @@ fn message(error: &ApiError, about: About) -> &str {
     }
 }
 
-/// An error of S3's that s3s has no name for.
+/// Builds an S3 error with a code that s3s does not define.
 pub(super) fn custom(code: &'static str, status: StatusCode, message: impl Into<Cow<'static, str>>) -> S3Error {
     let mut error = S3Error::with_message(S3ErrorCode::Custom(code.into()), message);
     error.set_status_code(status);
     error
 }
 
-/// Goes along to where requests are logged, with the cause that no client sees.
+/// The source of an S3 error. It carries the internal cause to the request log, and clients never see it.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {}", .0.code.as_str(), .0.detail)]
 pub(super) struct Failed(pub(super) ApiError);

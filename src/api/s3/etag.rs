@@ -1,8 +1,9 @@
 //! The entity tags of S3's objects, and conditions on them.
 //!
-//! Clients take 32 hexadecimal digits for the MD5 of the bytes, and compare. So they get it where it is known: of bytes that
-//! came through this door. Of parts S3 has the MD5 of their MD5s, a dash and their number. Where there is no MD5 the tag is made
-//! of what else tells the bytes apart, and ends in `-1`, which nobody takes for an MD5.
+//! Clients assume that an ETag of 32 hexadecimal digits is the content's MD5, and verify it. The MD5 is known for
+//! content uploaded through the S3 API. A multipart ETag is the MD5 of the parts' MD5s, a dash and the part count.
+//! Without an MD5, the ETag derives from the SHA-256 or the content id, and ends in `-1` so that clients do not mistake
+//! it for one.
 
 use s3s::dto::{ETag, ETagCondition, Timestamp};
 use s3s::{S3Result, s3_error};
@@ -42,11 +43,11 @@ pub(super) struct Conditions {
     pub(super) unchanged_since: Option<Timestamp>,
 }
 
-/// What conditions come to.
+/// The result of evaluating a request's conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Proceed,
-    /// What is asked for is what the client has already.
+    /// The client already has this version.
     Same,
     Failed,
 }
@@ -71,7 +72,7 @@ impl Conditions {
         if same { Verdict::Same } else { Verdict::Proceed }
     }
 
-    /// For the source of a copy, which has to be there anew: nothing is said of one that the client has already.
+    /// Checks the source of a copy. A copy has no 304 response, so `NotModified` is a failure too.
     pub(super) fn check_source(&self, tag: &ETag, changed_at: WallTime) -> S3Result<()> {
         match self.verdict(tag, changed_at) {
             Verdict::Proceed => Ok(()),
@@ -82,7 +83,7 @@ impl Conditions {
     }
 }
 
-/// Whether a condition is about this tag. Several tags come as one, with their quotes between them.
+/// Whether a condition matches `tag`. A list of tags arrives as one comma-separated value, possibly with inner quotes.
 pub(super) fn names(condition: &ETagCondition, tag: &ETag) -> bool {
     match condition {
         ETagCondition::Any => true,

@@ -43,7 +43,7 @@ pub(super) fn is_upload(head: &Parts) -> bool {
 
 /// A form that has been read up to the first byte of its file.
 pub(super) struct Form {
-    /// `key` has the file name filled in, and `bucket` is always there.
+    /// The `key` field has `${filename}` substituted, and the `bucket` field is always present.
     fields: Fields,
     file: File,
 }
@@ -158,7 +158,8 @@ fn missing(name: &str) -> S3Error {
     s3_error!(InvalidArgument, "the form must have a field named {name} with a value, before its file")
 }
 
-/// The headers of the `PutObject` request. Whatever describes the object comes from the fields, which the policy covers.
+/// The headers of the `PutObject` request. All object metadata comes from the fields, because the policy covers only
+/// those.
 fn headers(sent: &HeaderMap, fields: &Fields) -> S3Result<HeaderMap> {
     let is_about_form = |name: &str| {
         is_descriptive(name)
@@ -218,7 +219,7 @@ pub(super) struct Success {
 }
 
 impl Success {
-    /// Like Amazon, it ignores a redirect or a status that it cannot use.
+    /// Ignores an invalid redirect or status, as Amazon does.
     fn new(fields: &Fields, location: String) -> Self {
         let text = |name: &str| fields.get(name).cloned().unwrap_or_default();
         let redirect = fields.get("success_action_redirect").or_else(|| fields.get("redirect"));
@@ -232,7 +233,7 @@ impl Success {
         Self { bucket: text("bucket"), key: text("key"), location, redirect, status }
     }
 
-    /// Converts the response to `PutObject`.
+    /// Converts the `PutObject` response to the response that the form requested.
     pub(super) fn respond(self, stored: Response) -> Response {
         if !stored.status().is_success() {
             return stored;

@@ -1,5 +1,5 @@
-//! Admits and authorises a verified or anonymous request before its handler runs. An operation that [`need`] does not list
-//! is refused.
+//! Admits and authorises a verified or anonymous request before its handler runs. An operation that
+//! [`required_permission`] does not list is refused.
 
 use std::sync::{Arc, OnceLock};
 
@@ -25,7 +25,7 @@ const EXPECTED_OWNER: &str = "x-amz-expected-bucket-owner";
 /// The largest body that is parsed for an anonymous client before it is authorised: 1,000 keys of 1 KiB, with their markup.
 const MAX_ANONYMOUS_DOCUMENT: u64 = 1280 << 10;
 
-/// What an operation needs to be allowed.
+/// The permission that an operation requires.
 #[derive(Clone, Copy)]
 enum Need {
     /// A signature. The operation addresses no existing bucket.
@@ -33,7 +33,8 @@ enum Need {
     Bucket(Action),
     /// The action on an object, and the action if the request names a version.
     Object(Action, Action),
-    /// The same, but a policy's conditions can refer to the body, so the request is authorised once that is parsed.
+    /// Like `Object`, but a policy's conditions can refer to the body, so the request is authorised after the body is
+    /// parsed.
     Document(Action, Action),
     /// `GetObjectAttributes`, which also needs the action of reading the object.
     Attributes,
@@ -103,13 +104,13 @@ fn need(operation: &str) -> Option<Need> {
     })
 }
 
-/// The operation of a request that has passed the gate, and the headers that count for it.
+/// The operation of a request that has passed the gate, and its headers without the ignored ones.
 pub(super) struct Admitted {
     pub(super) operation: String,
     pub(super) headers: Arc<HeaderMap>,
 }
 
-/// Clones belong to the same request.
+/// The s3s access hook of one request. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Gate {
     session: S3Session,
@@ -122,7 +123,7 @@ pub(super) struct Gate {
 struct GateState {
     /// Set by the first of two passes.
     admitted: OnceLock<Admitted>,
-    /// What remains to be authorised when the body has been parsed.
+    /// The version and the actions to authorise once the body has been parsed.
     deferred: OnceLock<(Option<VersionId>, Vec<Action>)>,
 }
 
@@ -192,7 +193,7 @@ impl Gate {
         self.state.admitted.get()
     }
 
-    /// Returns the headers that count for the operation.
+    /// Validates, admits and authorises the request. Returns its headers without the ignored ones.
     async fn admit(&self, request: &mut S3AccessContext<'_>) -> S3Result<Arc<HeaderMap>> {
         // Only a request whose signature was verified, or that has none, has this extension.
         let Some(Withheld { headers, signing, .. }) = request.extensions_mut().get::<Withheld>().cloned() else {

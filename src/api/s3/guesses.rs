@@ -1,4 +1,5 @@
-//! Reports each signature check to the limit on guessing imported secrets, before the client can learn its result.
+//! Throttles attempts to guess imported secrets. Each signature check is recorded before the client can learn its
+//! result.
 
 use s3s::{HttpResponse, S3ErrorCode, S3Result};
 
@@ -12,7 +13,7 @@ pub(super) fn limit<T>(caller: &Caller, result: S3Result<T>) -> S3Result<T> {
     record(caller, is_wrong).and(result)
 }
 
-/// The same for a check by s3s, whose refusal is already a response.
+/// Like `limit`, for a check by s3s, which reports a failure as a response.
 pub(super) fn limit_verified<T>(caller: &Caller, result: &Result<T, Box<HttpResponse>>) -> S3Result<()> {
     let is_wrong = result.as_ref().is_err_and(|refusal| {
         let document = refusal.body().bytes().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Whether a bucket stands in the path of a url or in the name of its host.
+//! Path-style and virtual-hosted-style bucket addressing.
 
 use http::Extensions;
 use http::header::HOST;
@@ -10,14 +10,15 @@ use s3s::host::{S3Host, VirtualHost};
 use ringmaster_directory::node::App;
 use ringmaster_listener::Origin;
 
-/// A host that is not below `domain` is one of ours under another name, and buckets stand in the path. The hosts that s3s
-/// brings take its first label for a bucket's then.
+/// Finds the bucket in a subdomain of `domain`. Any other host is an alias of this server and uses path style, whereas
+/// s3s's own parsers would take a bucket name from it.
 pub(super) struct Hosts {
-    /// In small letters, without a port; empty where buckets have no names of their own.
+    /// In lower case, without a port. Empty if virtual-hosted style is disabled.
     pub(super) domain: String,
 }
 
-/// What the URL of a request names, for the steps before s3s has parsed it. Nothing in it is validated.
+/// The bucket that a URL names, and whether it has a key, for the steps that run before s3s parses it. Nothing is
+/// validated.
 pub(super) struct Target {
     pub(super) bucket: Option<String>,
     /// The bucket is in the host name, so the whole path is the key.

@@ -161,7 +161,7 @@ fn describe(rule: rows::LifecycleRule) -> LifecycleRule {
     }
 }
 
-/// One condition stands alone, and several stand inside `And`.
+/// Builds a rule's filter. Several conditions are wrapped in `And`.
 fn filter(rule: &rows::LifecycleRule) -> LifecycleRuleFilter {
     let size = |bound: Option<u64>| bound.and_then(|bound| i64::try_from(bound).ok());
     let (object_size_greater_than, object_size_less_than) = (size(rule.larger_than), size(rule.smaller_than));

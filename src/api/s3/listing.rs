@@ -21,13 +21,13 @@ use ringmaster_domain::query::{ObjectPage, Wanted};
 use ringmaster_domain::response::Stat;
 use ringmaster_protocol::problem::Code;
 
-/// The most objects and prefixes of a page, and as many as one has where nobody says how many.
+/// The default and maximum number of objects and prefixes per page.
 const PAGE: i32 = 1000;
-/// What stands as it is in a key that is told in the form of a url.
+/// The bytes of a key to percent-encode for `encoding-type=url`.
 const PLAIN: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'*');
 
-/// How the keys of an answer are written.
+/// Whether the keys in a listing are URL-encoded.
 #[derive(Clone, Copy)]
 struct Written {
     encoded: bool,
@@ -56,7 +56,7 @@ fn most(asked: Option<i32>) -> S3Result<i32> {
 
 fn refusal(error: ApiError) -> S3Error {
     match error.code {
-        // A file at the root of a tree is no bucket.
+        // A top-level file is not a bucket.
         Code::InvalidRequest => names::no_bucket(),
         _ => of(error, About::Bucket),
     }

@@ -1,4 +1,4 @@
-//! What goes along with an object's bytes: headers, metadata, tags, and the checksum that its client has sent.
+//! An object's stored headers, user metadata, tags and checksum.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -12,7 +12,7 @@ use crate::headers::dates::read_seconds;
 use ringmaster_domain::attributes::{Attributes, Checksum, NamedText};
 use ringmaster_domain::response::{ContentStat, Stat};
 
-/// Puts a checksum into that of S3's five fields which is its own.
+/// Assigns a checksum to the output field for its algorithm.
 macro_rules! put_checksum {
     ($into:expr, $algorithm:expr, $value:expr) => {
         match $algorithm {
@@ -33,13 +33,13 @@ const CONTENT_ENCODING: &str = "content-encoding";
 const CONTENT_LANGUAGE: &str = "content-language";
 const EXPIRES: &str = "expires";
 const REDIRECT: &str = "x-amz-website-redirect-location";
-/// Besides metadata, what goes out as it came in.
+/// The headers, besides user metadata, that are stored and returned unchanged.
 const KEPT: [&str; 6] = [CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_ENCODING, CONTENT_LANGUAGE, EXPIRES, REDIRECT];
-/// What rclone and others call the time at which a file was changed: seconds, with a fraction.
+/// The header in which rclone and other tools send the modification time, in fractional seconds.
 const MTIME: &str = "x-amz-meta-mtime";
-/// The media type of what does not say its own.
+/// The media type of an object that is stored without one.
 const OCTETS: &str = "binary/octet-stream";
-/// As many tags as S3 has, in characters.
+/// Amazon's limits on the number of tags, and on the characters in a tag's key and value.
 const MOST_TAGS: usize = 10;
 const LONGEST_TAG: usize = 128;
 const LONGEST_VALUE: usize = 256;
@@ -116,13 +116,13 @@ pub(super) fn reads_utf8(request: &HeaderMap) -> bool {
     agent.is_some_and(|agent| agent.contains(" minio-java/") || agent.contains(" minio-go/"))
 }
 
-/// Tags as they stand in a header, in the form of a query.
+/// Parses the tags of `x-amz-tagging`, which has the form of a query string.
 pub(super) fn read_tags(text: Option<&str>) -> S3Result<Vec<NamedText>> {
     let pairs = url::form_urlencoded::parse(text.unwrap_or_default().as_bytes());
     check_tags(pairs.map(|(name, value)| NamedText { name: name.into_owned(), value: value.into_owned() }).collect())
 }
 
-/// Tags as they stand in a document.
+/// Converts and validates the tags of a `Tagging` document.
 pub(super) fn tags_of(set: Vec<Tag>) -> S3Result<Vec<NamedText>> {
     check_tags(named_tags(set))
 }
@@ -149,7 +149,7 @@ fn check_tags(tags: Vec<NamedText>) -> S3Result<Vec<NamedText>> {
     Ok(tags)
 }
 
-/// In the order of their names, as Amazon's.
+/// Converts tags for a response, sorted by name as at Amazon.
 pub(super) fn tag_set(tags: &[NamedText]) -> Vec<Tag> {
     let mut tags: Vec<&NamedText> = tags.iter().collect();
     tags.sort_by(|one, other| one.name.cmp(&other.name));
@@ -166,7 +166,7 @@ pub(super) fn head(stat: &Stat, content: &ContentStat, with_checksum: bool) -> G
         .iter()
         .filter_map(|header| Some((header.name.strip_prefix(METADATA)?.to_owned(), header.value.clone())));
     let mut metadata: Metadata = metadata.collect();
-    // A file that came by another door has its time all the same.
+    // A file uploaded through another API reports its modification time too.
     if let Some(mtime) = said.mtime {
         let time = || format!("{}.{:03}", mtime.0 / 1000, mtime.0 % 1000);
         metadata.entry("mtime".to_owned()).or_insert_with(time);
@@ -192,7 +192,7 @@ pub(super) fn head(stat: &Stat, content: &ContentStat, with_checksum: bool) -> G
     output
 }
 
-/// A checksum as S3 writes it: that of parts tells their number.
+/// Formats a checksum in base64. A composite checksum ends in a dash and the part count.
 pub(super) fn written(checksum: &Checksum, parts: u32) -> (String, ChecksumType) {
     let value = STANDARD.encode(&checksum.value);
     if checksum.composite {
@@ -202,7 +202,7 @@ pub(super) fn written(checksum: &Checksum, parts: u32) -> (String, ChecksumType)
     }
 }
 
-/// The same for who asks for the head alone.
+/// Converts a `GetObject` output to a `HeadObject` output.
 pub(super) fn only_head(got: GetObjectOutput) -> HeadObjectOutput {
     HeadObjectOutput {
         accept_ranges: got.accept_ranges,

@@ -7,8 +7,8 @@
 //!   → one method of `S3Session` (calls) → the directory's service → s3s: response → missing fields added (responses)
 //! ```
 //!
-//! s3s speaks the protocol and knows nothing of files. A service of its own is made for each request, because it has the
-//! request's caller in it: that costs a few small allocations, and no call can forget to ask who sent it.
+//! s3s implements the protocol and knows nothing about files. Each request gets its own s3s service, which contains the
+//! caller. This costs a few small allocations, and ensures that no handler runs without a caller.
 
 mod acl;
 mod acl_request;

@@ -11,8 +11,7 @@ use ringmaster_domain::path::{MAX_COMPONENT_BYTES, MAX_COMPONENTS};
 use ringmaster_domain::query::{EMPTY_SEGMENT, key_segment, stored_key};
 use ringmaster_domain::{FilePath, is_bucket_name};
 
-/// S3's own rules for names, for buckets that are made through it: other clients than the one that made it must be able to
-/// use it.
+/// Applies Amazon's naming rules to a bucket created through the S3 API, so that every S3 client can use it.
 pub(super) fn check_new(name: &str) -> S3Result<()> {
     if check_bucket_name(name) {
         return Ok(());
@@ -24,7 +23,7 @@ pub(super) fn check_new(name: &str) -> S3Result<()> {
     ))
 }
 
-/// Tells s3s which names may be those of buckets.
+/// Tells s3s which bucket names are valid.
 pub(super) struct Buckets;
 
 impl NameValidation for Buckets {
@@ -33,7 +32,7 @@ impl NameValidation for Buckets {
     }
 }
 
-/// What a key names.
+/// The path of the file or directory that a key names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Object {
     pub(super) path: FilePath,
@@ -41,7 +40,7 @@ pub(super) struct Object {
     pub(super) is_directory: bool,
 }
 
-/// The place of a bucket.
+/// Returns the path of a bucket.
 pub(super) fn bucket(name: &str) -> S3Result<FilePath> {
     if is_bucket_name(name) { FilePath::parse(name).map_err(|_| no_bucket()) } else { Err(no_bucket()) }
 }
@@ -50,10 +49,10 @@ pub(super) fn no_bucket() -> S3Error {
     s3_error!(NoSuchBucket, "there is no such bucket: a bucket is a top-level directory in the scope of the access key")
 }
 
-/// The place of an object that is to be made.
+/// Returns the path for writing an object.
 ///
 /// # Errors
-/// When a tree cannot hold it. The message says why.
+/// When no path can represent the key. The message says why.
 pub(super) fn object(bucket: &str, key: &str) -> S3Result<Object> {
     if !is_bucket_name(bucket) {
         return Err(no_bucket());
@@ -84,7 +83,7 @@ fn check_segments(key: &str) -> Result<(), String> {
     Err(reason)
 }
 
-/// The place of an object that is there already, if it can be.
+/// Returns the path for reading an object. A key that no path can represent is `NoSuchKey`.
 pub(super) fn existing(bucket: &str, key: &str) -> S3Result<Object> {
     object(bucket, key).map_err(|error| match error.code() {
         s3s::S3ErrorCode::InvalidArgument => no_key(),

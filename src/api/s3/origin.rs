@@ -11,7 +11,8 @@ use ringmaster_domain::WallTime;
 use ringmaster_domain::attributes::{Origin, Predecessor};
 use ringmaster_domain::rows::VersionId;
 
-/// Its prefix makes it part of the signature, and makes releases that do not know it refuse the request.
+/// Because of the `x-amz-` prefix, the signature covers this header, and releases that do not know it refuse the
+/// request.
 const HEADER: &str = "x-amz-ringmaster-import";
 
 pub(super) async fn from_headers(session: &S3Session, headers: &HeaderMap) -> S3Result<Option<Origin>> {

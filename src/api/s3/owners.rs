@@ -1,4 +1,5 @@
-//! The owners of listed objects and uploads. A user whom only a policy or an ACL admits owns what they write.
+//! The owners of listed objects and uploads. A user whose access comes only from a policy or an ACL owns the objects
+//! they write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,7 @@ use ringmaster_domain::rows::{Ownership, Upload};
 /// The names of the owners on one page.
 pub(super) struct Owners<'a> {
     bucket: &'a ResolvedBucket,
-    /// Those other than the bucket's owner. A removed account has no name.
+    /// The names of owners other than the bucket's owner. A removed account has no name.
     guests: BTreeMap<UserId, Option<String>>,
 }
 

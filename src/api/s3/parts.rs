@@ -1,4 +1,4 @@
-//! Objects that come in parts.
+//! The S3 multipart upload operations.
 
 use http::{HeaderMap, header};
 use s3s::dto::*;
@@ -79,7 +79,7 @@ fn algorithm(upload: &Upload) -> S3Result<Option<Algorithm>> {
     uploads::header(upload, uploads::ALGORITHM).map(uploads::algorithm).transpose()
 }
 
-/// Stores what comes as a part, and answers with what it has been found to be.
+/// Stores a body as a part, and returns its verified digests.
 async fn store(
     door: &S3Session,
     part: NewPart,
@@ -136,7 +136,7 @@ pub(super) async fn copy(door: &S3Session, input: UploadPartCopyInput) -> S3Resu
     Ok(UploadPartCopyOutput { copy_part_result: Some(result), copy_source_version_id, ..Default::default() })
 }
 
-/// `bytes=0-9`, both ends included, as S3 has it for copies alone.
+/// Parses `x-amz-copy-source-range`, such as `bytes=0-9`. Both ends are required and inclusive.
 fn range(text: &str) -> S3Result<std::ops::Range<u64>> {
     let ends = text.strip_prefix("bytes=").and_then(|text| text.split_once('-'));
     let ends = ends.and_then(|(first, last)| Some((first.parse::<u64>().ok()?, last.parse::<u64>().ok()?)));
@@ -145,7 +145,7 @@ fn range(text: &str) -> S3Result<std::ops::Range<u64>> {
     ends.map(|(first, last)| first..last + 1).ok_or_else(wrong)
 }
 
-/// What is to be completed, or has come already.
+/// Returns the page size of `ListParts`.
 fn limit(asked: Option<i32>) -> S3Result<usize> {
     let asked = asked.unwrap_or(PAGE).min(PAGE);
     usize::try_from(asked)
@@ -280,7 +280,7 @@ fn with_initial_condition(requested: (Target, Condition), initial: Purpose) -> S
     }
 }
 
-/// How a list names a part: by the MD5 that it was answered with.
+/// Parses an entry of the part list: the part's number, and the MD5 in its ETag.
 fn digest(part: &CompletedPart) -> S3Result<(u32, PartDigest)> {
     let number = part.part_number.and_then(|number| u32::try_from(number).ok());
     let number = number.ok_or_else(|| s3_error!(MalformedXML, "a part in the list has no number"))?;
@@ -303,7 +303,7 @@ fn joined(list: &[(u32, PartDigest)]) -> Md5 {
     Md5(u128::from_be_bytes(hash.finish()))
 }
 
-/// What is wrong with a list, in the codes by which clients tell it apart.
+/// Chooses the error for a rejected part list: `EntityTooSmall` if every listed part matches, otherwise `InvalidPart`.
 async fn unlisted(
     door: &S3Session,
     upload_id: ContentId,

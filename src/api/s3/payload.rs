@@ -1,4 +1,4 @@
-//! Spares an upload with a signed payload a second SHA-256.
+//! Avoids computing the SHA-256 of a signed upload twice.
 //!
 //! s3s verifies `x-amz-content-sha256` by hashing the body as it is read, and the directory computes the same digest anyway. So
 //! the handlers of uploads take the body from here, together with the digest to compare. Every other handler reads it through s3s.
@@ -14,7 +14,7 @@ use s3s::dto::StreamingBlob;
 
 use ringmaster_domain::Sha256;
 
-/// A body that goes to the first reader.
+/// A body with its signed hash. Either s3s or the handler takes the body, whichever reads first.
 #[derive(Clone)]
 struct SignedPayload {
     sha256: Sha256,

@@ -26,7 +26,7 @@ pub(super) fn context(
     now: WallTime,
 ) -> Context {
     let mut context = Context::default();
-    // An empty value is no address, so a condition on an unknown source counts against the request.
+    // An empty value is not a valid address, so a condition on an unknown source counts against the request.
     context.add("aws:SourceIp", &source.map(|address| address.to_canonical().to_string()).unwrap_or_default());
     context.add("aws:SecureTransport", if secure { "true" } else { "false" });
     for (name, value) in headers {
@@ -63,7 +63,7 @@ fn add_header(context: &mut Context, name: &str, value: &str, now: WallTime) {
         "x-amz-object-lock-mode" => context.add("s3:object-lock-mode", value),
         "x-amz-object-lock-legal-hold" => context.add("s3:object-lock-legal-hold", value),
         "x-amz-object-lock-retain-until-date" => {
-            // The handler's parser, so that no spelling of a date is stored but hidden from the policy.
+            // This is the handler's parser, so every date that can be stored is also visible to the policy.
             if let Ok(until) = Timestamp::parse(TimestampFormat::DateTime, value) {
                 add_retain_until(context, &until, now);
             }

@@ -26,7 +26,7 @@ const OVERRIDABLE: [&str; 6] =
 /// A request whose signature, if it has one, is correct.
 pub(super) struct Verified {
     pub(super) head: Parts,
-    /// Without the framing of `aws-chunked`.
+    /// The body, without the framing of `aws-chunked`.
     pub(super) body: Body,
     pub(super) trailers: Option<TrailingHeaders>,
     pub(super) signing: Signing,
@@ -34,7 +34,7 @@ pub(super) struct Verified {
 
 /// A request that s3s can parse.
 pub(super) struct Prepared {
-    /// It has no signature, and has a [`Withheld`] among its extensions.
+    /// The request without its signature, and with [`WithheldRequestParts`] in its extensions.
     pub(super) request: http::Request<Body>,
     /// The response headers that the `response-*` parameters ask for.
     pub(super) overrides: HeaderMap,

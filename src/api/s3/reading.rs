@@ -1,4 +1,4 @@
-//! Objects on their way out.
+//! `GetObject` and `HeadObject`.
 
 use std::ops::Range;
 
@@ -30,13 +30,13 @@ struct Named {
     version: Option<VersionId>,
 }
 
-/// What a read wants of whatever it meets.
+/// The conditions, range and options of a read, which are evaluated against the version that is opened.
 struct Asked {
     conditions: Conditions,
     /// The `Range` header.
     range: Option<String>,
     if_range: Option<HeaderValue>,
-    /// Which part of it, and the bytes that this has in a content.
+    /// The part that `partNumber` selects, with its byte range.
     part: Option<Part>,
     with_checksum: bool,
     reads_utf8: bool,
@@ -132,7 +132,7 @@ impl Part {
         }
         match &self.found {
             Some(piece) => Ok(piece.bytes.clone()),
-            // What came in one piece is that.
+            // An object that was not uploaded in parts is its own part 1.
             None if self.number == 1 => Ok(0..content.size),
             None => {
                 let message = format!("the object has no part {}: request an existing part", self.number);
@@ -169,7 +169,7 @@ impl Named {
         Ok(Self { version: version_ids::parse(version)?, object: names::existing(&bucket, &key)?, bucket, key })
     }
 
-    /// Which bytes a part of the object has.
+    /// Looks up the byte range of the requested part.
     async fn part(&self, door: &S3Session, number: Option<i32>) -> S3Result<Option<Part>> {
         let Some(number) = number else { return Ok(None) };
         let number = u32::try_from(number).unwrap_or(0);
@@ -258,7 +258,7 @@ pub(super) async fn head(
     let found = door.soon(look(door, request)).await?.output.into_response();
     let tags = found.output.tag_count;
     let mut answer = found.map_output(only_head);
-    // s3s has no field for it.
+    // s3s has no field for the tag count in a HEAD response.
     if let Some(tags) = tags {
         answer.headers.insert(TAGGING_COUNT, tags.into());
     }

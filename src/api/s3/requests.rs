@@ -1,4 +1,4 @@
-//! One request, from its head to the head of its response.
+//! The S3 request pipeline: CORS, signature verification, authorization and dispatch.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -41,7 +41,7 @@ const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const SANDBOX: HeaderValue =
     HeaderValue::from_static("sandbox allow-downloads allow-forms allow-modals allow-popups allow-scripts");
 
-/// What answers at the port for S3.
+/// Builds the router of the S3 port.
 pub(crate) fn router(node: App, settings: ringmaster_config::S3) -> Router {
     let config: Arc<dyn S3ConfigProvider> = Arc::new(StaticConfigProvider::new(Arc::new(S3Config::default())));
     let port = Port { node, settings: Arc::new(settings), config };
@@ -54,7 +54,7 @@ struct Port {
     config: Arc<dyn S3ConfigProvider>,
 }
 
-/// What the steps of a request record for its response.
+/// Details that are collected while a request is processed, and needed for its response.
 struct Notes {
     target: Target,
     course: RequestContext,
@@ -63,14 +63,14 @@ struct Notes {
     body_began: Arc<AtomicBool>,
 }
 
-/// Gives a request its id, has it answered, and tells the log and the counts what came of it.
+/// Assigns the request an id, handles it, and records the outcome in the log and the metrics.
 async fn answer(State(port): State<Arc<Port>>, request: Request) -> Response {
     let begun = Instant::now();
     let id = hex::encode(port.node.clock.random::<8>()).to_uppercase();
     let origin = request.extensions().get::<Origin>().copied();
     let from = origin.map(|origin| tracing::field::display(origin.address));
     let (node_id, method) = (port.node.node_id, request.method().clone());
-    // No path: it is the name of a file.
+    // The path is not logged, because it contains a file name.
     let span = tracing::info_span!("request", request_id = %id, %node_id, door = "s3", %method, call = tracing::field::Empty, from);
     let (head, body) = request.into_parts();
     let (target, course) = (port.hosts().target(&head), RequestContext::new(&id));

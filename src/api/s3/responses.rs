@@ -1,4 +1,4 @@
-//! Adds to a response what s3s has no field for.
+//! Adds the response headers and XML elements for which s3s has no fields.
 
 use axum::body::Body;
 use axum::response::Response;

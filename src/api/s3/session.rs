@@ -19,7 +19,7 @@ use ringmaster_domain::rows::VersionId;
 use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{FilePath, Permit, Schema, UserId, WallTime};
 
-/// One request's access to one bucket or object. Clones share what the gate finds out.
+/// One request's access to one bucket or object. Clones share the resolved bucket and the permit.
 #[derive(Clone)]
 pub(super) struct S3Session {
     pub(super) caller: Caller,
@@ -30,7 +30,7 @@ pub(super) struct S3Session {
     permit: Arc<OnceLock<Arc<Permit>>>,
 }
 
-/// The bucket that a request addresses, and who asks.
+/// The bucket that a request addresses, and the requester.
 struct Entered {
     bucket: ResolvedBucket,
     requester: Option<UserId>,
@@ -226,17 +226,18 @@ impl S3Session {
         FileRef::Path(self.at(path))
     }
 
-    /// Notes a refusal for the log.
+    /// Wraps a handler's output, or records its error for the log.
     fn tell<T>(&self, answer: S3Result<T>) -> S3Result<S3Response<T>> {
         answer.map(S3Response::new).map_err(|error| self.course.note(error))
     }
 
-    /// Runs a handler that transfers content, and takes as long as the transfer does.
+    /// Runs a handler whose duration depends on the amount of data.
     pub(super) async fn long<T>(&self, answer: impl Future<Output = S3Result<T>> + Send) -> S3Result<S3Response<T>> {
         self.tell(answer.await)
     }
 
-    /// Runs any other handler. The waits of one request, each bounded by itself, must not add up to more than a client waits.
+    /// Runs a handler under the request deadline. Each wait has its own timeout, but their sum must not exceed a
+    /// client's.
     pub(super) async fn soon<T>(&self, answer: impl Future<Output = S3Result<T>> + Send) -> S3Result<S3Response<T>> {
         let late = |_| -> S3Error { of(ApiError::unknown().because("the request took too long"), About::Object) };
         self.tell(tokio::time::timeout(ANSWERED_WITHIN, answer).await.map_err(late).and_then(|answer| answer))

@@ -9,7 +9,7 @@ use super::error::custom;
 use super::session::S3Session;
 use super::settings::summary;
 
-/// For logging and transfer acceleration.
+/// Returns an empty configuration, for logging and transfer acceleration.
 pub(super) async fn empty<T: Default>(door: &S3Session, bucket: String) -> S3Result<T> {
     summary(door, &bucket).await.map(|_| T::default())
 }

@@ -41,12 +41,12 @@ const STANDARD_IN_QUERY: [&str; 7] = [
     "expires",
 ];
 pub(super) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-/// The headers that say what a request does: none of them counts unless it is signed.
+/// The prefix of the headers that determine what a request does. All of them must be signed.
 const MEANING: &str = "x-amz-";
 const DATE_OF_SIGNATURE: &str = "x-amz-date";
-/// The digest of the body, which who makes a presigned url does not know yet.
+/// The body's digest. A presigned URL need not sign it, because its creator does not have the body yet.
 const CONTENT_SHA256: &str = "x-amz-content-sha256";
-/// What in the query of a presigned url is of the signature itself.
+/// The query parameters of a presigned URL that belong to the signature itself.
 const OF_THE_SIGNATURE: [&str; 8] = [
     "x-amz-algorithm",
     "x-amz-credential",
@@ -209,7 +209,7 @@ struct Signature<'a> {
 }
 
 impl<'a> Signature<'a> {
-    /// `AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…`, in this order alone, as s3s reads it.
+    /// Parses `AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…`. Like s3s, it accepts only this order.
     fn of_header(text: &'a str) -> S3Result<Self> {
         let rest = text.strip_prefix(ALGORITHM).filter(|rest| rest.starts_with(' ')).ok_or_else(malformed)?;
         let mut parts = rest.split(',').map(str::trim);
@@ -246,14 +246,15 @@ impl<'a> Signature<'a> {
     fn new(credential: &'a str, signed: &'a str, value: &'a str, presigned: bool) -> S3Result<Self> {
         let mut scope = credential.split('/');
         let [access_key, day, region, service] = [(); 4].map(|()| scope.next().unwrap_or_default());
-        // s3s would take "sts" as well, whose bodies it reads whole.
+        // s3s would also accept the service "sts", and buffer the entire body.
         if service != "s3" {
             return Err(s3_error!(AuthorizationHeaderMalformed, "the signature is for another service: sign for s3"));
         }
         Ok(Self { access_key, day, region, signed: signed.split(';').collect(), value, presigned })
     }
 
-    /// `has_authority` is true where the host stands in the url, as with HTTP/2.
+    /// Checks that the host and the `x-amz-` headers are signed. `has_authority` is true if the URL contains the host,
+    /// as in HTTP/2.
     fn covers(&self, headers: &HeaderMap, has_authority: bool) -> S3Result<()> {
         let is_signed = |name: &str| self.signed.contains(&name);
         if !is_signed(HOST.as_str()) || !(has_authority || headers.contains_key(HOST)) {
@@ -269,12 +270,13 @@ impl<'a> Signature<'a> {
         }
     }
 
-    /// When it was signed, where `Date` says so alone: clients sign that if they send it anyway, and s3s reads the other one.
+    /// Derives `x-amz-date` from a signed `Date` header if it is missing. Some clients sign only `Date`, but s3s reads
+    /// only `x-amz-date`.
     fn other_date(&self, headers: &HeaderMap) -> Option<HeaderValue> {
         if self.presigned || headers.contains_key(DATE_OF_SIGNATURE) || !self.signed.contains(&DATE.as_str()) {
             return None;
         }
-        // Some write the zone as a number.
+        // Some clients send a numeric time zone.
         let date = DateTimeParser::new().parse_timestamp(headers.get(DATE)?.as_bytes()).ok()?;
         HeaderValue::from_str(&date.strftime("%Y%m%dT%H%M%SZ").to_string()).ok()
     }

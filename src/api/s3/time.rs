@@ -1,4 +1,4 @@
-//! Times as s3s has them.
+//! Converts between wall time and s3s timestamps.
 
 use s3s::dto::{Timestamp, TimestampFormat};
 
@@ -9,7 +9,7 @@ pub(super) fn stamp(at: WallTime) -> Timestamp {
     Timestamp::parse(TimestampFormat::EpochSeconds, &text).unwrap_or_default()
 }
 
-/// Since the Unix epoch.
+/// Whole seconds since the Unix epoch.
 pub(super) fn seconds(stamp: &Timestamp) -> i64 {
     let mut text = Vec::new();
     let written = stamp.format(TimestampFormat::EpochSeconds, &mut text);

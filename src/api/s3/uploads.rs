@@ -24,7 +24,7 @@ const ALGORITHMS: [(&str, Algorithm); 5] = [
     (ChecksumAlgorithm::SHA1, Algorithm::Sha1),
     (ChecksumAlgorithm::SHA256, Algorithm::Sha256),
 ];
-/// Pages that are read of one user's uploads. A user has at most 1,000 uploads, which is one page.
+/// Maximum pages to read of one user's uploads. A user has at most 1,000 uploads, which is one page.
 const MAX_PAGES: usize = 10;
 /// Uploads of a deleted bucket that are aborted concurrently.
 const ABORTED_AT_ONCE: usize = 32;

@@ -38,7 +38,7 @@ fn is_versioned(door: &S3Session) -> bool {
 
 /// A version of an object that is not a delete marker.
 pub(super) struct Found {
-    /// It has a content, also for a folder object.
+    /// `content` is always set, even for a folder object.
     pub(super) stat: Stat,
     pub(super) version_id: Option<String>,
 }
@@ -100,7 +100,7 @@ pub(super) async fn unreadable(
     if error.code == Code::NotFound && !is_versioned(door) {
         return absent(door, bucket, id, error).await;
     }
-    // If the second look finds a version, it was written after the first.
+    // If this second lookup finds a version, it was written after the read failed.
     stat(door, bucket, object, id).await.err().unwrap_or_else(names::no_key)
 }
 

@@ -138,7 +138,7 @@ async fn store_folder(door: &S3Session, bucket: &str, object: &Object, new: NewO
     folders::put(door, bucket, object, metadata, new.conditions).await
 }
 
-/// Has the directory verify an upload with `end`, and store its digests with `attributes`.
+/// Makes the directory verify an upload with `verification`, and store its digests with `attributes`.
 pub(super) fn describe(media_type: String, attributes: Attributes, end: &End) -> Described {
     let (verified, end) = (end.clone(), end.clone());
     Described::new(media_type, Arc::new(move || with_sums(attributes.clone(), &end)))
@@ -153,20 +153,20 @@ pub(super) fn with_sums(attributes: Attributes, end: &End) -> Attributes {
     }
 }
 
-/// Why something was not stored.
+/// Why an object was not stored.
 pub(super) enum Cause {
     Ours(ApiError),
-    /// The body was none that was announced.
+    /// The body was incomplete, or did not match its declared digests.
     Body(S3Error),
 }
 
-/// What a request asks of what is there before it.
+/// The kind of condition that a write places on the existing object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Condition {
     None,
     /// `If-None-Match: *`.
     Absent,
-    /// Tags, which were compared with those of the version that the commit asks for.
+    /// The request's ETags were compared with the current version, which the commit then requires.
     Compared,
 }
 
@@ -194,8 +194,8 @@ impl Condition {
     }
 }
 
-/// What an object's bytes are to become, under the conditions of a request. Those by tag are looked at now, and hold for the
-/// version that they were compared with: the commit asks whether it still is there.
+/// Builds the target of a write from the request's conditions. ETags are compared with the current version now, and the
+/// commit checks that this version is still current.
 pub(super) async fn target(
     door: &S3Session,
     bucket: &str,
@@ -217,7 +217,7 @@ pub(super) async fn target(
         Err(error) => return Err(of(error, About::Object)),
     };
     let Some((file_id, content)) = found else {
-        // There is nothing that would match.
+        // No object exists, so no ETag can match.
         return if matches.is_some() { Err(names::no_key()) } else { Ok((Target::New(at), Condition::Compared)) };
     };
     let tag = etag::of(&content);

@@ -1,4 +1,4 @@
-//! The files of the page, which are part of the program.
+//! The web page's assets, embedded in the binary.
 
 use ringmaster_platform::hashing::sha256;
 use std::fmt::Write as _;
@@ -6,17 +6,17 @@ use std::sync::LazyLock;
 
 /// One file of the page.
 pub(super) struct Asset {
-    /// Its folder and its name.
+    /// The folder and the file name.
     at: (&'static str, &'static str),
     pub(super) content_type: &'static str,
     pub(super) bytes: &'static [u8],
-    /// As `ETag` has it.
+    /// The value of the `ETag` header, with its quotes.
     pub(super) tag: String,
 }
 
 macro_rules! page {
     ($($folder:ident: $($name:literal)*;)*) => {
-        /// All of them but the page itself. A test compares them with the folder.
+        /// Every asset except `index.html`. A test compares this list with the folder.
         const FILES: &[(&str, &str, &[u8])] = &[$($(
             (stringify!($folder), $name, include_bytes!(concat!("page/", stringify!($folder), "/", $name))),
         )*)*];
@@ -62,7 +62,7 @@ pub(super) fn page(members: &str, public_url: &str, entrance: Option<(String, St
         .replace("<!-- issuer -->", &issuer)
 }
 
-/// It names all of its parts: a browser that found them out one by one would wait for each in turn.
+/// The HTML page, with a link to every script and style sheet, so that the browser fetches them in parallel.
 static PAGE: LazyLock<String> = LazyLock::new(|| {
     let mut parts = String::new();
     for (folder, name, _) in FILES {
@@ -71,7 +71,7 @@ static PAGE: LazyLock<String> = LazyLock::new(|| {
             STYLE => "stylesheet",
             _ => continue,
         };
-        // Writing to a text does not fail.
+        // Writing to a `String` cannot fail.
         let _ = writeln!(parts, "  <link rel=\"{link}\" href=\"/web/{folder}/{name}\">");
     }
     include_str!("page/index.html").replace("  <!-- parts -->\n", &parts)
@@ -101,7 +101,7 @@ mod tests {
 
     use super::*;
 
-    /// A longer file is a design question that nobody has answered yet.
+    /// A longer file should be split.
     const MAX_LINES: usize = 300;
 
     #[test]
@@ -121,7 +121,7 @@ mod tests {
         for (folder, name, bytes) in FILES {
             let lines = bytes.iter().filter(|byte| **byte == b'\n').count();
             assert!(lines <= MAX_LINES, "{folder}/{name} has {lines} lines: split it by what it does");
-            // Else names that hide something would be shown as they are.
+            // Importing Preact directly would bypass the wrapper that escapes invisible characters in names.
             let own = *name == "preact.js" || !String::from_utf8_lossy(bytes).contains("vendor/preact.js");
             assert!(own, "{folder}/{name} goes by vendor/preact.js: import base/preact.js");
         }

@@ -1,8 +1,8 @@
 //! Serves the web page and its assets. The page calls the HTTP API of any node.
 //!
-//! The page has to outlive the node that served it. So it fetches nothing of itself after its start, and goes on at the next
-//! member, which has another origin: `origins` names the members to the browser, on the page (what it may call) and on each
-//! answer (who may read it). No cookie says who somebody is, so no other site's page can do anything in a user's name.
+//! The page must keep working if the node that served it fails. So it loads all its assets at startup, and fails over
+//! to another member, which has a different origin. `origins` lists the members in the page's content security policy
+//! and in CORS headers. No cookie identifies a user, so other sites cannot act in a user's name.
 
 mod assets;
 mod origins;
@@ -19,7 +19,7 @@ use ringmaster_directory::node::App;
 use ringmaster_directory::service::accounts::entrance;
 use ringmaster_protocol::problem::Code;
 
-/// The page.
+/// Serves the HTML page.
 pub(crate) async fn page(State(node): State<App>) -> HttpResult<Response> {
     let members = origins::members(&node);
     let public_url = node.public_url.as_ref().and_then(|url| origins::origin(url.as_str())).unwrap_or_default();
@@ -34,14 +34,14 @@ pub(crate) async fn page(State(node): State<App>) -> HttpResult<Response> {
     Ok(response)
 }
 
-/// What there is to call, in the words of OpenAPI. The page shows it to people.
+/// Serves the OpenAPI description, which the web page also displays.
 pub(crate) async fn description() -> impl IntoResponse {
     ([(header::CONTENT_TYPE, "application/json"), (header::CACHE_CONTROL, "no-cache")], DESCRIPTION)
 }
 
 const DESCRIPTION: &str = include_str!("../../../docs/openapi.json");
 
-/// A part of the page.
+/// Serves one asset of the web page.
 pub(crate) async fn file(Path((folder, name)): Path<(String, String)>, headers: HeaderMap) -> HttpResult<Response> {
     let asset = assets::find(&folder, &name)
         .ok_or_else(|| ApiError::new(Code::NotFound, "there is no such web asset: reload the page"))?;
@@ -50,7 +50,7 @@ pub(crate) async fn file(Path((folder, name)): Path<(String, String)>, headers: 
     let headers = response.headers_mut();
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(asset.content_type));
     headers.insert(header::ETAG, HeaderValue::from_str(&asset.tag).map_err(ApiError::internal)?);
-    // Asked for again at each start of the page: parts of two releases do not go together.
+    // Revalidate on each page load, because assets from different releases are incompatible.
     headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     Ok(response)
 }

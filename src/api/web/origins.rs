@@ -1,6 +1,7 @@
-//! Who may call whom from within a browser: the pages that members of this cluster have served, and nobody else.
+//! CORS and the content security policy. Only pages that a member of this cluster served may call the API across
+//! origins.
 //!
-//! The files of users are no such pages: `/read` has them sandboxed, and their origin is none.
+//! Users' files do not qualify: `/read` serves them in a sandbox, which gives them an opaque origin.
 
 use axum::extract::Request;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
@@ -8,16 +9,16 @@ use axum::response::{IntoResponse, Response};
 
 use ringmaster_directory::node::App;
 
-/// What a page may send, beside what every page may.
+/// The request headers that a page may send, besides those that CORS always allows.
 const SENT: &str = "authorization, content-type, idempotency-key, if-match, lock-token, range, repr-digest, \
                     ringmaster-routing, tus-resumable, upload-length, upload-metadata, upload-offset, x-oc-mtime, \
                     x-request-id";
-/// What it may read of an answer, likewise.
+/// The response headers that a page may read, besides those that CORS always exposes.
 const TOLD: &str = "accept-ranges, content-range, etag, location, repr-digest, retry-after, ringmaster-file-id, \
                     ringmaster-uncommitted, tus-resumable, upload-expires, upload-length, upload-offset, \
                     x-request-id";
 const METHODS: &str = "GET, HEAD, POST, PUT, PATCH, DELETE";
-/// Seconds for which a browser need not ask again. Members come and go seldom.
+/// Seconds for which a browser may cache a preflight response. Membership rarely changes.
 const REMEMBERED: &str = "600";
 
 /// Adds CORS headers for pages that other members served. Cookies are not allowed: the page sends the login token itself.
@@ -51,7 +52,7 @@ fn is_member(node: &App, origin: &HeaderValue) -> bool {
     origin.to_str().is_ok_and(|origin| members(node).split(' ').any(|member| member == origin))
 }
 
-/// Where the members are, as a browser writes origins, with a space between two.
+/// The members' origins, separated by spaces.
 pub(super) fn members(node: &App) -> String {
     let origins: Vec<String> = node.urls_of_members().iter().filter_map(|url| origin(url)).collect();
     origins.join(" ")
@@ -63,7 +64,8 @@ pub(super) fn origin(url: &str) -> Option<String> {
     origin.is_tuple().then(|| origin.ascii_serialization())
 }
 
-/// What the page may load and call: its own node, and the other members. No script but its own files, none within the page.
+/// Lets the page call only its own node and the other members, and run only its own script files. Inline scripts are
+/// forbidden.
 pub(super) fn policy(members: &str) -> String {
     [
         "default-src 'none'",

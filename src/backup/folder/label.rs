@@ -82,7 +82,7 @@ impl Folder {
     }
 
     /// # Errors
-    /// When the folder is of another cluster than the index.
+    /// If the folder and the index belong to different clusters.
     pub fn belongs(&self, head: &Head) -> anyhow::Result<()> {
         let (path, label) = (self.label_path(), self.label()?);
         if label.cluster_id != head.cluster_id || label.cluster_name != head.cluster_name {

@@ -1,4 +1,4 @@
-//! Removes old backups, and the blobs that only they name.
+//! Removes old backups, and the blobs that only they reference.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,10 @@ use crate::sync_dir;
 use ringmaster_domain::BlobId;
 use ringmaster_platform::fs;
 
-/// Ids of blobs that a sweep holds in memory at once: 64 MiB or so.
+/// Blob ids that a sweep holds in memory at once: about 64 MiB.
 const SWEPT_AT_ONCE: u64 = 2_000_000;
 
-/// What a sweep removed.
+/// The numbers of indexes, blobs and bytes that a sweep removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Swept {
     pub indexes: u64,
@@ -23,20 +23,20 @@ pub struct Swept {
     pub bytes: u64,
     /// Indexes that are left.
     pub kept: u64,
-    /// Of these, the ones that lack bytes of some files.
+    /// The remaining indexes that lack the data of some files.
     pub kept_incomplete: u64,
 }
 
 impl Folder {
-    /// Removes all indexes but the newest `keep` and the newest `keep` of those whose blobs are all there, and the blobs
-    /// that none of these names. An index that somebody has renamed or copied here is kept, and is not counted.
+    /// Keeps the newest `keep` indexes and the newest `keep` complete ones, and removes the others with all
+    /// unreferenced blobs. An index that was renamed or copied here by hand is kept and not counted.
     ///
-    /// Were whole and incomplete ones counted alike, a file server that is away for a week would cost the last whole
-    /// backup, and were only whole ones counted, one file that is lost for good would keep everything for ever. The ids
-    /// of the blobs to be kept are collected in as many rounds as keep them within bounded memory.
+    /// If only age counted, a file server that is down for a week would cost the last complete backup. If only complete
+    /// indexes counted, one permanently lost file would prevent all removal. Blob ids are processed in several rounds
+    /// to bound memory.
     ///
     /// # Errors
-    /// When somebody reads in the folder, or an index to be kept is damaged: then nothing more is removed.
+    /// If the folder has a reader, or an index to keep is damaged. Nothing more is removed then.
     pub fn sweep(&self, keep: usize) -> anyhow::Result<Swept> {
         let alone = private(&self.root.join(READERS))?;
         if alone.try_lock().is_err() {
@@ -104,8 +104,7 @@ impl Folder {
         Ok(swept)
     }
 
-    /// Whether every blob that an index names is there with its size. `there` has those that were found, so that
-    /// indexes with the same blobs ask once.
+    /// Whether every blob of an index exists with the right size. `present` caches the blobs found, across indexes.
     fn has_all(&self, index: &Index, there: &mut HashSet<BlobId>) -> anyhow::Result<bool> {
         let mut all = true;
         index.each_extent(|_, extent| {

@@ -52,7 +52,7 @@ pub(crate) struct Args {
     hold: Duration,
 }
 
-/// What a cluster takes; renewed every third of it.
+/// Hold durations that a cluster accepts. A hold is renewed after each third of its duration.
 const HOLDS: std::ops::RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
 
 fn parse_hold(text: &str) -> Result<Duration, String> {
@@ -65,16 +65,16 @@ fn parse_hold(text: &str) -> Result<Duration, String> {
 struct Report {
     applied_index: u64,
     sha256: String,
-    /// Runs of bytes that files consist of: what several files or versions share counts once.
+    /// Number of extents. An extent that several files or versions share counts once.
     extents: u64,
     bytes: u64,
     fetched: u64,
     fetched_bytes: u64,
-    /// How many files' and old versions' bytes could not be had.
+    /// Number of files and old versions whose data is unavailable.
     missing_files: u64,
-    /// Those of them that lack only written-off data, and so need no `--allow-missing`.
+    /// Number of missing files that lack only written-off data, and so need no `--allow-missing`.
     written_off_files: u64,
-    /// These files, and why; the first `MAX_NAMED`.
+    /// The first `MAX_NAMED` missing files, with the reasons.
     missing: Vec<FileFault>,
     swept: Option<Swept>,
     index_only: bool,
@@ -124,7 +124,7 @@ async fn hold_and_back_up(
         report = back_up(args, &directory, folder, progress) => report,
         error = keep(&directory, &hold, args.hold) => Err(error),
     };
-    // It need not be told for longer than it lasts.
+    // Stop trying to release the hold once it has expired anyway.
     release(directory, hold, args.hold).await;
     report
 }
@@ -154,7 +154,7 @@ async fn fetch_index(
     .await
 }
 
-/// It needs no hold, because it reads no bytes of files.
+/// Backs up only the index. No hold is needed, because no file data is read.
 async fn back_up_index(directory: &Directory, folder: &Arc<Folder>, progress: &Progress) -> Result<Report, CliError> {
     let (index, report) = fetch_index(directory, folder, true, progress).await?;
     let folder = folder.clone();
@@ -162,7 +162,7 @@ async fn back_up_index(directory: &Directory, folder: &Arc<Folder>, progress: &P
     Ok(report)
 }
 
-/// Lets the cluster delete again what is deleted.
+/// Releases the hold, so that the cluster resumes erasing deleted data.
 async fn release(directory: Directory, hold: Hold, within: Duration) {
     let failed = match tokio::time::timeout(within, directory.release(&hold.hold_id)).await {
         Ok(Ok(())) => return,
@@ -188,7 +188,7 @@ async fn back_up(
     let named = stream::unfold(extents(index.clone(), parallel), |mut named| async {
         named.recv().await.map(|extent| (extent, named))
     });
-    // Once one file's servers were waited for in vain, the others' are not.
+    // After one wait for unavailable file servers has timed out, later downloads do not wait.
     let patient = &AtomicBool::new(true);
     let mut lost = MissingData::default();
     let mut fetching = named
@@ -246,11 +246,10 @@ async fn back_up(
     Ok(report)
 }
 
-/// What became of one file's bytes.
 enum Came {
     Already,
     Fetched,
-    /// No copy of them can be read, in words.
+    /// No copy is readable. Holds the reason.
     Missing(String),
     WrittenOff,
 }
@@ -301,7 +300,7 @@ async fn fetch(
         }
     };
     if let Some(why) = lost {
-        // The next backup would remove it, too.
+        // A failure is harmless: the next backup removes temporary files.
         let _ = tokio::fs::remove_file(&temporary).await;
         return Ok(Came::Missing(why));
     }
@@ -310,7 +309,7 @@ async fn fetch(
     Ok(Came::Fetched)
 }
 
-/// Renews the hold for as long as it is polled; ends when it has lapsed.
+/// Renews the hold periodically. Returns only when the hold has expired or a renewal is refused.
 async fn keep(directory: &Directory, hold: &Hold, ttl: Duration) -> CliError {
     let renewal = Hold { renew: true, ..hold.clone() };
     loop {

@@ -37,7 +37,6 @@ pub(crate) struct Args {
     large: u32,
 }
 
-/// One kind of request.
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Work {
@@ -53,7 +52,7 @@ const ALL: [Work; 4] = [Work::Mkdir, Work::Write, Work::Stat, Work::Read];
 struct Measured {
     work: Work,
     at_once: u32,
-    /// Requests a second.
+    /// Requests per second.
     rate: f64,
     p50_ms: f64,
     p99_ms: f64,
@@ -92,7 +91,7 @@ async fn remove(directory: Directory, root: String, within: Duration) {
     let delete = Delete { file: at(&root), recursive: true, permanently: true, break_locks: false, lock_token: None };
     match tokio::time::timeout(within, directory.delete(&delete)).await {
         Ok(Ok(())) => {}
-        // Nothing was made.
+        // The directory was never created.
         Ok(Err(error)) if error.code() == Some(Code::NotFound) => {}
         _ => Output::note(format_args!("note: could not delete {root}; run `ringmaster rm -r --permanently {root}`")),
     }
@@ -122,12 +121,12 @@ async fn measure_all(args: &Args, directory: &Directory, root: &str) -> Result<R
     Ok(Report { size: args.size, measured, large })
 }
 
-/// What one number of requests at the same time is measured by.
+/// State shared by the measurements of one concurrency level.
 struct Round {
     directory: Directory,
     root: String,
     bytes: Bytes,
-    /// Files that are there to be read.
+    /// Number of files that the write phase has created.
     written: AtomicU64,
 }
 
@@ -138,7 +137,7 @@ impl Round {
             let (round, next) = (Arc::clone(self), Arc::clone(&next));
             tokio::spawn(async move {
                 let mut times = Vec::new();
-                // One at least, however short the time.
+                // Send at least one request, however short the duration.
                 loop {
                     let sent = Instant::now();
                     round.send(work, next.fetch_add(1, Ordering::Relaxed)).await?;

@@ -21,7 +21,7 @@ pub(crate) struct Args {
 
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
-    // A descriptor of its own: the library's buffered standard output looks for line ends in the bytes.
+    // Duplicate the descriptor: `std::io::Stdout` is line-buffered and would scan the data for newlines.
     let stdout = std::io::stdout().as_fd().try_clone_to_owned();
     let stdout = stdout.map_err(|error| CliError::local("cannot write to standard output", &error))?;
     let mut stdout = tokio::fs::File::from_std(stdout.into());
@@ -32,7 +32,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         };
         match directory.read(&file.name(), &options, &mut stdout).await {
             Ok(_) => {}
-            // The reader has seen enough.
+            // The reader has closed the pipe, as `head` does.
             Err(error) if matches!(error.kind(), ErrorKind::Local(Io::BrokenPipe)) => return Ok(()),
             Err(error) => return Err(CliError::from(error).about(file)),
         }
@@ -40,7 +40,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     Ok(())
 }
 
-/// A part counted from the end is one of the version whose end that is.
+/// A suffix range depends on the file's size, so the read is pinned to the version that had this size.
 async fn part(directory: &Directory, file: &Remote, range: ByteRange) -> Result<ReadOptions, ClientError> {
     let ByteRange::Last(_) = range else { return Ok(read_options(range, 0, None)) };
     let head = directory.read_head(&file.name()).await?;

@@ -66,12 +66,12 @@ pub(super) fn run(args: Args, session: &Session) -> Result<(), CliError> {
     Ok(())
 }
 
-/// All in PEM.
+/// A key, its certificate and the CA certificate, in PEM format.
 struct Made {
     key: String,
     certificate: String,
     authority: String,
-    /// What stands in the certificate.
+    /// The host names or the member identity in the certificate.
     name: String,
     whose: String,
 }

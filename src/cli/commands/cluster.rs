@@ -8,12 +8,13 @@ use ringmaster_client::ClientError;
 use ringmaster_protocol::admin::{AddMember, MemberProgress, MemberStage, RemoveMember, ReplicaCheck, SetAddress};
 use ringmaster_protocol::api::{Cluster, NodeInfo, NodeRole, NodeRoom, SecretChange};
 
-/// What a node says in its log, too.
+/// The same threshold at which a node logs a clock warning.
 const WRONG_CLOCK_MS: u64 = ringmaster_platform::clock::WRONG_MS;
 
-/// Between two looks at a change that takes longer.
+/// Interval between polls of a long-running change.
 const PAUSE: Duration = Duration::from_millis(300);
-/// A node that has just started counts as unreachable until the others have heard from it, which they try once a second.
+/// A node that has just started counts as unreachable until the others have contacted it, which they try once per
+/// second.
 const RETURN: Duration = Duration::from_secs(4);
 
 #[derive(Debug, clap::Subcommand)]
@@ -78,7 +79,7 @@ pub(crate) enum Command {
 }
 
 pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliError> {
-    // It works offline, without a login.
+    // Recovery works offline, without a login.
     if let Command::Recover(args) = command {
         return super::recover::run(args, session).await;
     }
@@ -154,7 +155,7 @@ fn judge_check(check: &ReplicaCheck) -> Result<(), CliError> {
     }
 }
 
-/// Asks again until the change is done, and says what is new.
+/// Repeats the request until the change is done, and prints each new progress message.
 async fn follow(
     session: &Session,
     node: u64,
@@ -277,7 +278,7 @@ fn secret_change(change: &SecretChange) -> String {
     text
 }
 
-/// A clock that is off by more than one without NTP comes to be in weeks.
+/// Warns if the node's clock skew exceeds the drift of several weeks without NTP.
 fn wrong_clock(node: &NodeInfo) -> Option<String> {
     let off = node.clock_off_ms.filter(|off| off.unsigned_abs() > WRONG_CLOCK_MS)?;
     let (seconds, way) = (off.unsigned_abs() / 1000, if off > 0 { "ahead" } else { "behind" });

@@ -32,7 +32,7 @@ pub(crate) struct Args {
     recursive: bool,
 }
 
-/// A file of a tree, and where its copy goes.
+/// A source file and the destination of its copy.
 struct Item {
     file_id: u64,
     shown: Place,
@@ -41,7 +41,7 @@ struct Item {
 
 type Children = Pin<Box<dyn Stream<Item = Result<Stat, ClientError>> + Send>>;
 
-/// A directory that is being walked, and where what is in it goes.
+/// A directory that is being walked, and the destination of its entries.
 struct Level {
     children: Children,
     shown: Place,
@@ -108,8 +108,8 @@ async fn copy_source(
     Ok(ControlFlow::Continue(()))
 }
 
-/// All files below `from`; directories are made on the way. What cannot be listed or made is passed over, with the error in
-/// its place. It holds one page a level, however many files there are.
+/// Yields all files below `from`, creating the destination directories along the way. A directory that cannot be listed
+/// or created yields an error and is skipped. Only one page per level is held in memory.
 fn files<'a>(
     directory: &'a Directory,
     from: Place,
@@ -151,7 +151,7 @@ impl Level {
         Self { children: directory.list_entries(shown.name()).boxed(), shown, to }
     }
 
-    /// Where an entry of this directory is, and where its copy goes.
+    /// Returns the source and destination paths of an entry of this directory.
     fn child(&self, stat: &Stat) -> Result<(Place, Place), CliError> {
         let shown = Place::of(stat)?;
         let to = self.to.join(shown.last())?;
@@ -159,7 +159,7 @@ impl Level {
     }
 }
 
-/// One that is there already will do, as it is. A new one gets the properties of the directory that it is a copy of.
+/// Creates `to` with the properties of the source directory. An existing directory is left unchanged.
 async fn make_directory(directory: &Directory, of: u64, to: &Place) -> Result<(), CliError> {
     let mkdir = Mkdir { path: to.path.to_string(), owner: to.owner.clone() };
     let made = match directory.mkdir(&mkdir).await.map_err(CliError::from) {

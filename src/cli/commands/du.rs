@@ -22,7 +22,7 @@ pub(crate) struct Args {
     paths: Vec<Remote>,
 }
 
-/// The current files at or below a path.
+/// Total size and number of the current files at or below a path.
 #[derive(Serialize)]
 struct Total {
     path: String,

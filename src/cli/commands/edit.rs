@@ -13,9 +13,9 @@ use ringmaster_domain::Sha256;
 use ringmaster_platform::shell::{quote, quote_path};
 use ringmaster_protocol::api::{FileName, Kind, Stat};
 
-/// For how long the lock holds, should this program end without a word.
+/// How long the lock survives if this process dies without releasing it.
 const LOCK: Duration = Duration::from_secs(5 * 60);
-/// What is asked where no variable names an editor.
+/// The editor if neither `VISUAL` nor `EDITOR` is set.
 const EDITOR: &str = "vi";
 
 /// Edit a file in your editor, holding a lock on it
@@ -55,7 +55,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         let _ = tokio::time::timeout(LEAVE_TIMEOUT, directory.unlock(&token)).await;
     });
     let edited = edit(session, &directory, &stat, &token, &text).await;
-    // One that is gone needs no word.
+    // A lock that no longer exists is not worth a note.
     if directory.unlock(&token).await.is_err_and(|error| CliError::from(error).exit == Exit::Unavailable) {
         Output::note(format_args!(
             "note: could not release the lock; it expires within {} minutes",
@@ -86,13 +86,13 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     }
 }
 
-/// Whether there is something that would be missed.
+/// Whether the working copy may contain changes that were not uploaded.
 enum Written {
     Nothing,
     Something,
 }
 
-/// The new version; nothing where there is none.
+/// Downloads, edits and uploads the file. Returns the new version, or `None` if the file is unchanged.
 async fn edit(
     session: &Session,
     directory: &Directory,
@@ -129,11 +129,11 @@ async fn fetch(directory: &Directory, name: &FileName, to: &Path) -> Result<(), 
     Ok(())
 }
 
-/// Runs the editor to its end, and renews the lock meanwhile. What ctrl-C does is the editor's to say.
+/// Runs the editor until it exits, renewing the lock meanwhile. Ctrl-C is left to the editor.
 async fn run_editor(session: &Session, directory: &Directory, token: &str, file: &Path) -> Result<(), CliError> {
     let named = |variable: &str| std::env::var(variable).ok().filter(|editor| !editor.trim().is_empty());
     let editor = named("VISUAL").or_else(|| named("EDITOR")).unwrap_or_else(|| EDITOR.to_owned());
-    // As git does it: the variable may hold options, which are the shell's to take apart.
+    // Use a shell, as git does, because the variable may contain options.
     let mut command = Command::new("sh");
     command.args(["-c", &format!("{editor} \"$@\""), &editor]).arg(file);
     session.hear_interrupts(true);
@@ -143,7 +143,7 @@ async fn run_editor(session: &Session, directory: &Directory, token: &str, file:
     let ended = loop {
         match tokio::time::timeout(LOCK / 3, &mut running).await {
             Ok(ended) => break ended,
-            // Should that fail, storing says so.
+            // If the lock is lost, the upload reports the error.
             Err(_) => drop(directory.renew(token, Some(LOCK)).await),
         }
     };
@@ -155,13 +155,13 @@ async fn run_editor(session: &Session, directory: &Directory, token: &str, file:
     }
 }
 
-/// The file on this machine, in a directory of its own, which nobody else may look into.
+/// The local copy of the edited file, in a private temporary directory.
 struct Text {
     file: PathBuf,
 }
 
 impl Text {
-    /// It is there until it is removed: whatever ends this program, what was written is not lost.
+    /// Creates the directory. Only `remove` deletes it, so edits survive however this process ends.
     fn new(stat: &Stat) -> Result<Self, CliError> {
         let folder = tempfile::Builder::new().prefix("ringmaster-edit-").tempdir();
         let folder = folder.map_err(|error| {
@@ -169,7 +169,7 @@ impl Text {
             CliError::local(format_args!("cannot write to {}", place.display()), &error)
                 .hint("set TMPDIR to a writable directory")
         })?;
-        // Under its own name, by which editors know what it is.
+        // Keep the file's name, from which editors detect its type.
         let place = Place::of(stat)?;
         Ok(Self { file: folder.keep().join(place.last().unwrap_or("file")) })
     }

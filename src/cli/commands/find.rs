@@ -44,7 +44,7 @@ enum Wanted {
     Directory,
 }
 
-/// How a size is to compare with a number of bytes.
+/// Matches sizes greater than, less than or equal to a number of bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Size(Ordering, u64);
 

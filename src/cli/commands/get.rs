@@ -73,7 +73,7 @@ pub(crate) struct Args {
     parallel: NonZeroU8,
 }
 
-/// What was fetched, for --json.
+/// The `--json` output for one downloaded file.
 #[derive(Serialize)]
 struct Fetched {
     local: PathBuf,
@@ -89,7 +89,7 @@ impl Fetched {
     }
 }
 
-/// A file of a tree, and where it goes.
+/// A remote file and its local destination.
 struct Item {
     stat: Stat,
     /// Only with `--preserve`.
@@ -109,7 +109,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     }
     let into = args.local.is_dir() && !(args.preserve && args.local.is_symlink());
     if !args.recursive && !args.preserve && !into {
-        // The one question that need not be asked: what the name of the file is.
+        // Skip the stat request: the remote file's name is not needed.
         return one(&args, session, &directory, &args.local).await;
     }
     let (marked, posix) = directory.stat_with_posix(&args.remote.name()).await.map_err(about)?;
@@ -141,7 +141,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
 
 async fn one(args: &Args, session: &Session, directory: &Directory, local: &Path) -> Result<(), CliError> {
     let (file, bars) = (args.remote.name(), Bars::new(&session.out));
-    // Asked only for somebody to look at.
+    // The size is requested only for the progress bar.
     let shown = bars.are_shown() && args.version.is_none();
     let listed = if shown { directory.read_head(&file).await.ok().map(Content::from_head) } else { None };
     let bar = bars.begin(&args.remote, listed.as_ref().map_or(0, |content| content.size));
@@ -149,7 +149,7 @@ async fn one(args: &Args, session: &Session, directory: &Directory, local: &Path
     let saved = download.save(local, Named::ByUser, args.force, None).await;
     let fetched = Fetched::new(local, saved.map_err(|error| error.about(&args.remote))?);
     bar.finish_and_clear();
-    // The one name is known to whoever gave it.
+    // Print no path: the user named the only file.
     session.out.answer(&fetched, |_| String::new());
     Ok(())
 }
@@ -220,7 +220,7 @@ async fn fetch(args: &Args, directory: &Directory, bars: &Bars, item: Item) -> R
     }
 }
 
-/// A file that is here with just these bytes is not fetched again.
+/// Returns the local file if it already has this content, so that it is not downloaded again.
 async fn already(local: &Path, content: &Content) -> Result<Option<Fetched>, CliError> {
     let Some(sha256) = &content.sha256 else { return Ok(None) };
     let is_alike = local.symlink_metadata().is_ok_and(|found| found.is_file() && found.len() == content.size);
@@ -232,7 +232,7 @@ pub(super) async fn blame_collision(error: CliError, local: &Path) -> CliError {
     if error.exit == Exit::Refused && exists(local).await { collision(local) } else { error }
 }
 
-/// Whether a file of this machine has the bytes with this SHA-256.
+/// Whether a local file has this SHA-256.
 pub(super) async fn has_digest(path: &Path, sha256: String) -> Result<bool, CliError> {
     let path = path.to_owned();
     let read = blocking(move || {
@@ -260,7 +260,7 @@ fn files<'a>(
                     continue;
                 }
                 Err(error) => {
-                    // The rest of this directory is not to be had.
+                    // The rest of this directory cannot be listed.
                     open.pop();
                     return Some((Err(error.into()), open));
                 }
@@ -297,7 +297,7 @@ fn children(directory: &Directory, place: &Place) -> Children {
     directory.list_with_posix(&place.name()).boxed()
 }
 
-/// Makes a directory of a tree, unless there is one. A link to a directory is none: it leads out of the tree.
+/// Creates a directory unless it exists. A symbolic link to a directory is an error, because it leads out of the tree.
 pub(super) fn make_directory(local: &Path) -> Result<(), CliError> {
     match local.symlink_metadata().map(|found| LocalKind::of(found.file_type())) {
         Ok(LocalKind::Directory) => Ok(()),

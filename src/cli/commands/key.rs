@@ -71,7 +71,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
                 let secret = if is_generated { format!("secret key: {}\n", made.secret_key) } else { String::new() };
                 format!("access key: {}\n{secret}", made.access_key)
             });
-            // The key exists by now, so a node that cannot name its endpoint is no error.
+            // The key has already been created, so failing to fetch the endpoint is not an error.
             if session.out.shows_progress()
                 && let Ok(endpoints) = node.endpoints().await
             {

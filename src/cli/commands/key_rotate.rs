@@ -13,7 +13,6 @@ use ringmaster_protocol::api::SecretChange;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::secret::ClusterSecret;
 
-/// Between two looks at how far it is.
 const PAUSE: Duration = Duration::from_millis(300);
 
 /// Rotate the cluster secret (not access keys) while the cluster runs
@@ -37,7 +36,7 @@ pub(crate) struct Args {
 #[derive(Serialize)]
 struct Stolen {
     file: PathBuf,
-    /// What the new secret is called.
+    /// The id of the new secret.
     secret: String,
 }
 
@@ -85,7 +84,7 @@ async fn follow(session: &Session) -> Result<(), CliError> {
     while change.under_way {
         tokio::time::sleep(PAUSE).await;
         let now = directory.secret_change().await.map_err(unsure)?;
-        // What is over within a moment is nobody's business.
+        // Report only waits that last for two polls.
         if now.waits_for == change.waits_for && now.waits_for != said && !session.out.json {
             said.clone_from(&now.waits_for);
             said.iter().for_each(|what| Output::note(format_args!("waiting for {what}")));

@@ -35,7 +35,7 @@ const FORMS: &str = "use `ringmaster link REMOTE`, `ringmaster link --list` or `
        ringmaster link --revoke <URL|ID>")]
 pub(crate) struct Args {
     /// File or directory to link to
-    // A verb instead if `operand` follows. Clap's subcommands would take over paths such as `list`.
+    // This is a verb if `operand` follows. Clap subcommands would capture paths such as `list`.
     #[arg(value_name = "REMOTE", required_unless_present_any = ["list", "revoke"])]
     first: Option<String>,
     /// The argument of a verb
@@ -175,7 +175,8 @@ fn parse_id(text: &str) -> Result<String, String> {
     id.ok_or_else(|| "expected the URL of a link, or an ID from `ringmaster link --list`".to_owned())
 }
 
-/// The links that supplement another listing. A node of an older release has no such route, which only gets a note.
+/// Lists links to supplement another listing. A node of an older release lacks the route, which yields an empty list
+/// and at most a note.
 pub(super) async fn list(directory: &Directory, of: Option<&FileName>) -> Result<Vec<LinkInfo>, CliError> {
     match directory.links(of).await {
         Ok(links) => Ok(links.links),
@@ -189,7 +190,7 @@ pub(super) async fn list(directory: &Directory, of: Option<&FileName>) -> Result
     }
 }
 
-/// What visitors can do, and how much of each limit is used.
+/// Describes the link's permission and the usage of each limit.
 pub(super) fn access(link: &LinkInfo) -> String {
     let text = match (&link.uploads, link.downloads) {
         (Some(uploads), _) => {

@@ -27,7 +27,8 @@ pub(crate) struct Args {
     print_token: bool,
 }
 
-/// A client for a command that sends a password. If the user has named no cluster, it says which one gets the password.
+/// Returns a client for a command that sends a password. If the user has named no cluster, prints which one receives
+/// the password.
 pub(super) fn anonymous(session: &Session, action: &str) -> Result<Directory, CliError> {
     let is_named = session.has_urls();
     let directory = session.anonymous()?;
@@ -49,7 +50,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         None => directory.login(&args.username, &password).await,
     };
     let login = match opened.map_err(CliError::from) {
-        // The hint of that code is to log in.
+        // The default hint for this error is to log in, which would not help here.
         Err(error) if error.is(Code::Unauthenticated) => return Err(error.without_hints()),
         result => result?,
     };
@@ -65,7 +66,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         cluster: directory.current_cluster(MEMBERS_TIMEOUT).await,
     };
     if let Err(error) = file.save(kept) {
-        // Nobody would have this session's token.
+        // The token could not be saved, so end its session.
         drop(tokio::time::timeout(LEAVE_TIMEOUT, directory.logout()).await);
         return Err(error);
     }

@@ -13,7 +13,7 @@ pub(crate) struct Args {}
 pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
     match directory.logout().await.map_err(CliError::from) {
-        // It had run out, or was ended elsewhere: what is left is to forget it here.
+        // The session has expired or was ended elsewhere. Only the saved token remains to be deleted.
         Err(error) if error.is(Code::Unauthenticated) => {}
         result => result?,
     }

@@ -41,7 +41,7 @@ pub(super) enum OnlyList {
     List,
 }
 
-/// Pages are printed as they come: a listing may be longer than memory. Columns line up within a page.
+/// Prints pages as they arrive, because a listing may not fit in memory. Columns are aligned within a page.
 pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let directory = session.directory()?;
     let prefix = prefix(&args)?;
@@ -60,7 +60,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     }
 }
 
-/// Nothing for the root, below which everything is.
+/// Returns the path prefix for `--all`, or `None` for the root.
 fn prefix(args: &Args) -> Result<Option<String>, CliError> {
     match &args.at {
         Remote::Place { place, slash } if place.owner.is_none() => {
@@ -74,7 +74,7 @@ fn prefix(args: &Args) -> Result<Option<String>, CliError> {
 
 async fn list(directory: &Directory, at: &Remote, page: &Page) -> Result<MarkedListing, CliError> {
     match directory.marked_list(&at.name(), page).await.map_err(CliError::from) {
-        // A file is listed as itself, as people know it from `ls`.
+        // Listing a file shows the file itself, as ls(1) does.
         Err(error) if error.exit == Exit::Refused && page.cursor.is_none() => {
             match directory.marked_stat(&at.name()).await {
                 Ok(file) if file.stat.kind == Kind::File => Ok(MarkedListing { files: vec![file], next_cursor: None }),
@@ -116,7 +116,7 @@ fn describe(args: &Args, listing: &MarkedListing) -> String {
     table.render()
 }
 
-/// The last name in a directory's listing; among all files, what the other commands take.
+/// Returns the base name in a directory listing, and the qualified path with `--all`.
 fn shown_name(args: &Args, stat: &Stat) -> String {
     let slash = if stat.kind == Kind::Directory { "/" } else { "" };
     if !args.all {
@@ -129,7 +129,7 @@ pub(super) fn last_name(stat: &Stat) -> Cow<'_, str> {
     shown(stat.path.rsplit('/').next().unwrap_or_default())
 }
 
-/// What the other commands take for it.
+/// Returns the path in the form that other commands accept, with `OWNER:` for another user's file.
 pub(super) fn whole_name(stat: &Stat) -> String {
     let path = shown(&stat.path);
     match stat.permission {

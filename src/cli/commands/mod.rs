@@ -202,7 +202,7 @@ pub(super) enum Command {
 }
 
 impl Command {
-    /// Servers and mounts have their own way to end on a signal.
+    /// Servers and mounts handle termination signals themselves.
     pub(super) const fn is_server(&self) -> bool {
         matches!(self, Self::Serve(_) | Self::Directory(_) | Self::Fileserver(_) | Self::Mount(_))
     }
@@ -302,7 +302,7 @@ impl Command {
     }
 }
 
-/// The errors of a command that goes on after one.
+/// Counts the errors of a command that continues after an item fails.
 #[derive(Debug, Default)]
 struct Tally {
     worst: Option<Exit>,
@@ -310,8 +310,8 @@ struct Tally {
 }
 
 impl Tally {
-    /// Reports an error and says whether the command may go on: where no node answers, the rest would only wait
-    /// for the same.
+    /// Reports an error and returns whether the command may continue. If the cluster is unavailable, the remaining
+    /// items would only time out too.
     fn goes_on_after(&mut self, out: &Output, error: &CliError) -> bool {
         Output::error(out.json, error);
         self.errors += 1;

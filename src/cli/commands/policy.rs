@@ -45,7 +45,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
     Ok(())
 }
 
-/// One value of the policy.
+/// One parsed `NAME=VALUE` argument of `policy set`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Setting {
     Copies(u32),
@@ -151,7 +151,8 @@ impl Setting {
     }
 }
 
-/// As it is written. Many days stay days: 90 of them would be 2months29days2h52m48s.
+/// Formats a duration as the CLI accepts it. Whole days stay days: humantime would print 90 days as
+/// 2months29days2h52m48s.
 pub(super) fn shown_time(ms: u64) -> String {
     const DAY_MS: u64 = 24 * 60 * 60 * 1000;
     if ms > DAY_MS && ms.is_multiple_of(DAY_MS) {
@@ -160,7 +161,7 @@ pub(super) fn shown_time(ms: u64) -> String {
     humantime::format_duration(Duration::from_millis(ms)).to_string().replace(' ', "")
 }
 
-/// In the form that `set` takes.
+/// Formats the settings in the form that `policy set` accepts.
 fn describe(full: &FullPolicy) -> String {
     let (policy, time) = (&full.base, shown_time);
     let mut table = Table::new(&[]);

@@ -78,7 +78,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
     }
 }
 
-/// A value of several lines is shown on one: `get REMOTE NAME` prints it as it is.
+/// Escapes multi-line values to fit on one line. `get REMOTE NAME` prints a value verbatim.
 fn list(found: &Properties) -> String {
     let mut table = Table::new(&[]);
     for property in &found.properties {

@@ -178,7 +178,7 @@ async fn many(args: &Args, session: &Session, directory: &Directory, at: &Place,
     tally.result()
 }
 
-/// What is to be stored for one argument.
+/// Yields the items to upload for one argument.
 fn items(args: &Args, local: &Path, at: &Place, into: bool) -> Box<dyn Iterator<Item = Result<Item, CliError>> + Send> {
     let found = (|| {
         if is_stdin(local) {
@@ -225,7 +225,7 @@ pub(super) async fn make_directory(directory: &Directory, to: &Place) -> Result<
     }
 }
 
-/// Stores one file as the options say.
+/// Uploads one file or symbolic link according to the options.
 async fn store(args: &Args, directory: &Directory, bars: &Bars, local: &Path, to: &Place) -> Result<Stat, CliError> {
     if args.is_link(local) {
         return store_link(args, directory, local, to).await.map_err(|error| error.about(to));
@@ -288,7 +288,8 @@ async fn write(
     Ok(directory.write(name, source.clone(), options).await?)
 }
 
-/// Which of the two it is can change between the question and the change; then it is the other, once.
+/// Updates the file if it exists, and otherwise creates it. If it is created or deleted concurrently, the other
+/// operation is tried once.
 async fn update_or_write(
     args: &Args,
     directory: &Directory,
@@ -311,7 +312,7 @@ async fn update_or_write(
     if there.kind == Kind::Directory {
         return Err(CliError::new(Exit::Refused, "it is a directory"));
     }
-    // Of a tree only what differs gets a new version: so one that broke off goes on where it was.
+    // A recursive upload skips identical files, so that an interrupted run resumes where it stopped.
     if args.recursive
         && (!args.preserve || kind_of(&there, posix) == LocalKind::File)
         && args.content_type.is_none()
@@ -354,11 +355,11 @@ fn is_stdin(local: &Path) -> bool {
     local == Path::new("-")
 }
 
-/// The name that a file has in a directory.
+/// Returns the name under which a local path is stored in a directory.
 fn name_of(local: &Path) -> Result<String, CliError> {
     let name = match local.file_name() {
         Some(name) => name.to_owned(),
-        // `.` and `..` and the like have a name all the same.
+        // Resolve paths such as `.` and `..` to find their name.
         None => local
             .canonicalize()
             .map_err(|error| CliError::local(format_args!("cannot read {}", local.display()), &error))?

@@ -22,7 +22,7 @@ pub(crate) struct Args {
     files: Option<Bound>,
 }
 
-/// One bound of a user.
+/// One quota limit: `None` for the cluster default, 0 for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Bound(Option<u64>);
 

@@ -66,7 +66,8 @@ fn hindrance_label(why: &str) -> &'static str {
     if why == MEASURING { "not known yet" } else { "blocked" }
 }
 
-/// The unreadable and the under-replicated files. Until they are measured, the pending copies stand in for the latter.
+/// Returns the numbers of unreadable and under-replicated files. Until they are measured, the number of pending copies
+/// is used for the latter.
 fn short_files(replication: &Replication) -> (u64, u64) {
     match replication.by_copies.split_first().map(|(unreadable, others)| (*unreadable, others.iter().sum())) {
         None | Some((0, 0)) => (0, replication.pending),
@@ -80,7 +81,7 @@ fn by_copies(counts: &[u64]) -> String {
     if parts.is_empty() { "-".to_owned() } else { parts.join(", ") }
 }
 
-/// What waits to be deleted on a server, and until when.
+/// Describes a server's pending deletions and when they are due.
 fn waiting(listed: &ToDelete) -> String {
     let ToDelete { copies, bytes, first_at, last_at, held_until, .. } = listed;
     let size = bytes.map_or_else(String::new, |bytes| format!(" (about {})", human_size(bytes)));
@@ -92,7 +93,7 @@ fn waiting(listed: &ToDelete) -> String {
     format!("{copies} copies pending deletion{size}, {when}")
 }
 
-/// How far everything is from having its copies, and what waits to be deleted.
+/// Summarizes the repair progress and the pending deletions.
 pub(super) fn summary(replication: &Replication) -> String {
     let mut text = lacking(replication);
     if let Some(until) = &replication.backup_until {
@@ -107,7 +108,7 @@ pub(super) fn summary(replication: &Replication) -> String {
     text
 }
 
-/// One line on what lacks copies.
+/// Describes the pending repairs and moves in one line, plus the reason if they are blocked.
 fn lacking(replication: &Replication) -> String {
     let Replication { pending, to_move, in_flight, bytes_per_second, .. } = replication;
     let held_up =
@@ -136,7 +137,7 @@ fn lacking(replication: &Replication) -> String {
     parts.join(", ") + "\n" + &held_up
 }
 
-/// The files that are nearest to being lost.
+/// Renders the table of the files most at risk of loss.
 pub(super) fn at_risk(files: &[FileAtRisk]) -> String {
     if files.is_empty() {
         return String::new();

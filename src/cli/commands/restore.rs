@@ -87,7 +87,7 @@ impl Options {
 }
 
 const PARALLEL: u32 = 4;
-/// Contents that are asked about at once.
+/// Number of contents per query for missing contents.
 const ASKED_AT_ONCE: usize = 200;
 
 #[derive(Default, Serialize)]
@@ -95,7 +95,7 @@ struct Report {
     cluster_id: String,
     backup: String,
     applied_index: u64,
-    /// An earlier run had ended it, and this one sent nothing.
+    /// An earlier run had completed the restore, so this run sent nothing.
     restored_before: bool,
     entries: u64,
     users: u64,
@@ -104,26 +104,26 @@ struct Report {
     versions: u64,
     /// Entries in the trash.
     trash: u64,
-    /// Directories with a retention of their own.
+    /// Directories with their own retention settings.
     retentions: u64,
     /// Rows of bucket settings: buckets, their documents and published names.
     bucket_settings: u64,
-    /// Of files and directories.
+    /// Properties of files and directories.
     properties: u64,
     groups: u64,
     /// Access keys.
     keys: u64,
-    /// Those that were left out, since their secrets were sealed under another cluster's.
+    /// Access keys that were skipped because they are encrypted under another cluster's secret.
     left_out_keys: Vec<LeftKey>,
-    /// Runs of bytes that files and versions consist of, and the tree nodes of patched ones.
+    /// The contents of files and versions, including the tree nodes of patched files.
     contents: u64,
-    /// Of the contents, those that were sent by this run.
+    /// Number of contents that this run sent.
     sent: u64,
-    /// Of the contents; nothing where an earlier run left out some, and only it knew which.
+    /// Total size of the contents. `None` if an earlier run skipped some, because this run does not know which.
     bytes: Option<u64>,
-    /// How many files and old versions were left out, since the backup has not their bytes.
+    /// Number of files and old versions that were skipped because the backup lacks their data.
     left_out: u64,
-    /// These, and why; the first `MAX_NAMED`.
+    /// The first `MAX_NAMED` skipped files, with the reasons.
     left_out_files: Vec<FileFault>,
     /// The first `MAX_NAMED` files that were restored at an older version.
     reverted_files: Vec<FileFault>,
@@ -159,7 +159,7 @@ pub(super) async fn into(
     Ok(describe(&progress.beside(restore(options, directory, ring, &progress)).await?))
 }
 
-/// A folder of backups, and the path of the index of log entry `wanted` or of the newest one.
+/// Opens a backup folder. Also returns the path of the index at `log_index`, or of the newest index.
 fn open(dir: &Path, wanted: Option<u64>) -> Result<(Folder, PathBuf), CliError> {
     let folder = Folder::open(dir)?;
     let path = match wanted {
@@ -187,7 +187,7 @@ async fn restore(
 ) -> Result<Report, CliError> {
     let old = args.old_secret()?;
     let (folder, path) = open_full(&args.dir, args.index)?;
-    // Before the backup is read for hours.
+    // Contact the cluster first, because reading the backup can take hours.
     let status = directory.restore_status().await.map_err(strangers_hint)?;
     progress.begin(format!("reading {}", path.display()), 0);
     let index = Arc::new(blocking(move || Index::open(&path)).await?);
@@ -211,7 +211,7 @@ async fn restore(
         Ok((folder, verified))
     })
     .await?;
-    // They were in the cluster that was backed up. What can be had of it is not withheld.
+    // The violations already existed in the original cluster, so they do not prevent the restore.
     if let Some(first) = verified.violations.first() {
         let count = verified.violations.len();
         Output::note(format_args!("note: the backup contains {count} invariant violations; the first: {first}"));
@@ -219,7 +219,7 @@ async fn restore(
     let mut damaged = verified.damaged;
     let (mut faults, mut left_out) = (verified.faults, verified.damaged_files);
     if status.state == State::Restoring && !damaged.is_empty() {
-        // What an earlier run has sent is there, and counts, whatever became of the backup's bytes since.
+        // Contents that an earlier run sent remain valid, even if their data in the backup has been damaged since.
         let all = damaged.len();
         damaged = missing(directory, damaged).await?;
         if damaged.len() < all {
@@ -266,7 +266,7 @@ async fn restore(
         ));
     }
 
-    // Bytes come first: a file that is there has them, however often this breaks off.
+    // Data is sent before metadata, so every restored file has its data even if the restore is interrupted.
     let seen = progress.begin("sending", all.saturating_sub(left.contents.len() as u64));
     send_contents(args, directory, &folder, &index, &left, &seen, &mut report).await?;
     progress.begin("sending users, files and shares", 0);
@@ -290,7 +290,7 @@ impl Report {
     }
 }
 
-/// Whether the cluster can take this backup, or has taken it.
+/// Checks that the cluster can accept this backup, or was already restored from it.
 fn admit(status: &Status, index: &Index) -> Result<(), CliError> {
     if status.cluster_id == index.head.cluster_id {
         return Err(CliError::refused("the backup was taken from this same cluster")
@@ -316,7 +316,7 @@ fn elsewhere(refused: &str) -> CliError {
         .hint("for a single machine: ringmaster serve NEW-DIR --restore BACKUP")
 }
 
-/// What came in the runs before, where all did.
+/// Builds the report for a restore that earlier runs have completed.
 fn tell_before(mut report: Report, status: &Status, index: &Index) -> anyhow::Result<Report> {
     report.restored_before = true;
     let mut bytes = 0_u64;
@@ -342,7 +342,7 @@ fn tell_before(mut report: Report, status: &Status, index: &Index) -> anyhow::Re
     Ok(report)
 }
 
-/// Those of the contents that the cluster has not yet.
+/// Returns the subset of `contents` that the cluster does not have yet.
 async fn missing(directory: &Directory, contents: BTreeSet<ContentId>) -> Result<BTreeSet<ContentId>, CliError> {
     let contents: Vec<String> = contents.iter().map(ContentId::to_string).collect();
     let mut missing = BTreeSet::new();
@@ -418,7 +418,7 @@ async fn send_contents(
     }
 }
 
-/// Its size.
+/// Uploads one content and returns its size.
 async fn send_content(
     directory: &Directory,
     folder: &Folder,
@@ -431,13 +431,13 @@ async fn send_content(
     let sent = directory.restore_content(backup, named.content_id, &named.row, source).await;
     sent.map_err(|error| {
         let error = CliError::from(error).about(&shown);
-        // It was right a moment ago.
+        // The data passed verification earlier in this run, so it was damaged since.
         if error.is(Code::ChecksumMismatch) { error.hint(ADVICE) } else { error }
     })?;
     Ok(named.size)
 }
 
-/// How many contents a backup has.
+/// Counts the contents in a backup.
 fn count_contents(index: &Index) -> anyhow::Result<u64> {
     let mut count = 0;
     index.each(Table::Contents, |_, value| {

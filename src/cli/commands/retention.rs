@@ -31,7 +31,7 @@ pub(crate) struct Args {
     clear: bool,
 }
 
-/// One value of a directory; nothing where it is said further up.
+/// The value of one retention option. `None` means that it is inherited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Said<T>(Option<T>);
 
@@ -53,7 +53,7 @@ fn time(text: &str) -> Result<Said<u64>, String> {
 }
 
 impl Args {
-    /// The values to be set, where any is to be.
+    /// Returns the request to send, or `None` if no option asks for a change.
     fn change(&self, own: &OwnRetention) -> Option<SetRetention> {
         if self.clear {
             return Some(SetRetention::default());
@@ -79,7 +79,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     let (name, about) = (place.name(), |error| CliError::from(error).about(place));
     let mut found = directory.retention(&name).await.map_err(about)?;
     if let Some(change) = args.change(&found.own) {
-        // The same one, whatever has its name by now.
+        // Address the directory by id, in case its path now refers to another one.
         let change = SetRetention { file_id: Some(found.file_id), ..change };
         directory.set_retention(&change).await.map_err(about)?;
         found = directory.retention(&name).await.map_err(about)?;

@@ -99,7 +99,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
             session.out.done(&announced.map_err(|error| about(server, error))?, standing);
         }
         Command::Remove { server } => {
-            // The code's own hint is about directories.
+            // The default hint for this error code is about directories.
             directory.remove_server(server).await.map_err(|error| about(server, error).without_hints())?;
         }
         Command::Plan { without } => session.out.answer(&directory.ring_plan(&without).await?, planned),
@@ -131,7 +131,7 @@ pub(super) async fn run(command: Command, session: &Session) -> Result<(), CliEr
     Ok(())
 }
 
-/// What a rebalance of this ring leaves out or waits for, and what the operator can do about it.
+/// Describes the conditions that limit or delay a rebalance, and their remedies.
 fn rebalance_limits(ring: &Ring) -> Vec<String> {
     let limit = |server: &ServerInfo| {
         let (id, holds_copies) = (server.server_id, server.primaries > 0 || server.backups > 0);
@@ -201,7 +201,7 @@ fn standing(server: &ServerInfo) -> String {
     format!("file server {} is {}{rest}\n", server.server_id, state(server))
 }
 
-/// The file servers, and what lacks copies.
+/// Renders the file servers, the repair progress and the files at risk.
 pub(super) fn picture(ring: &Ring, replication: &Replication) -> String {
     describe(ring) + "\n" + &summary(replication) + &at_risk(&replication.at_risk)
 }
@@ -264,7 +264,7 @@ pub(super) fn state(server: &ServerInfo) -> &'static str {
     }
 }
 
-/// What is to be known of a server that is not simply in use.
+/// Describes a server's unusual conditions, for the NOTES column.
 fn notes(server: &ServerInfo) -> String {
     let mut notes = Vec::new();
     if let Some(since) = &server.down_since {
@@ -301,7 +301,7 @@ fn notes(server: &ServerInfo) -> String {
     notes.join(", ")
 }
 
-/// In the order of the ring; servers that are not in it come last.
+/// Renders the servers in ring order. Servers outside the ring come last.
 fn describe(ring: &Ring) -> String {
     let mut servers: Vec<_> = ring.servers.iter().collect();
     servers.sort_by_key(|server| {

@@ -40,7 +40,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         };
         let Err(error) = directory.delete(&delete).await else {
             if session.out.json {
-                // A node has no more to say about it.
+                // The node's response has no body to print.
                 session.out.line(serde_json::json!({ "removed": file.to_string() }));
             }
             continue;

@@ -1,4 +1,4 @@
-//! What is done with the cluster secret, by who has it.
+//! Options and helpers for commands that authenticate with the cluster secret.
 
 use std::io::Write as _;
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -12,7 +12,7 @@ use ringmaster_client::{ClientError, Directory, ErrorKind};
 use ringmaster_config::DirectoryConfig;
 use ringmaster_protocol::key_ring::KeyRing;
 
-/// Where the cluster secret is.
+/// Options that locate the cluster secret.
 #[derive(Debug, clap::Args)]
 pub(super) struct SecretArgs {
     /// Configuration file of a directory node, used to find the cluster secret
@@ -24,12 +24,12 @@ pub(super) struct SecretArgs {
 }
 
 impl SecretArgs {
-    /// Nothing where neither file is named.
+    /// Reads the cluster secret. Returns `None` if neither option is given.
     pub(super) fn read(&self) -> Result<Option<KeyRing>, CliError> {
         Ok(self.file()?.as_deref().map(KeyRing::read).transpose()?)
     }
 
-    /// Where the cluster secret is; nothing where neither file is named.
+    /// Returns the path of the cluster secret, or `None` if neither option is given.
     pub(super) fn file(&self) -> Result<Option<PathBuf>, CliError> {
         match (&self.config, &self.secret_file) {
             (Some(path), _) => Ok(Some(load(path)?.cluster.secret_file)),
@@ -38,7 +38,7 @@ impl SecretArgs {
     }
 }
 
-/// What an operator's call needs: the cluster secret, and where the directory nodes are for members of the cluster.
+/// Options for an operator request: the cluster secret and the peer URLs of the directory nodes.
 #[derive(Debug, clap::Args)]
 pub(super) struct OperatorArgs {
     /// Configuration file of a directory node, used to find the cluster secret and the nodes
@@ -52,7 +52,7 @@ pub(super) struct OperatorArgs {
     members: Vec<Url>,
 }
 
-/// Those of a local cluster.
+/// The peer URLs of a local cluster.
 pub(super) const MEMBERS: &str = "https://127.0.0.1:4041,https://127.0.0.1:4042,https://127.0.0.1:4043";
 
 impl OperatorArgs {
@@ -66,7 +66,7 @@ impl OperatorArgs {
         session.operator(members, &ring)
     }
 
-    /// The cluster secret, and where the nodes are.
+    /// Returns the cluster secret and the nodes' peer URLs.
     pub(super) fn read(&self) -> Result<(KeyRing, Vec<Url>), CliError> {
         let (secret_file, members) = match (&self.config, &self.secret_file) {
             (Some(path), _) => {
@@ -82,7 +82,7 @@ impl OperatorArgs {
     }
 }
 
-/// Says what to do where the directory nodes have another secret.
+/// Converts an error, adding a hint if the directory nodes have a different secret.
 pub(super) fn strangers_hint(error: ClientError) -> CliError {
     if matches!(error.kind(), ErrorKind::Local(std::io::ErrorKind::InvalidData)) {
         return CliError::refused("the directory nodes have a different cluster secret").hint(
@@ -98,7 +98,7 @@ fn load(path: &Path) -> Result<DirectoryConfig, CliError> {
         .map_err(|error| CliError::usage(format!("{} is invalid:\n  {}", path.display(), error.lines().join("\n  "))))
 }
 
-/// A new file that its owner alone can read.
+/// Creates a new file that only its owner can read.
 pub(super) fn write(file: &Path, bytes: &[u8]) -> Result<(), CliError> {
     let made = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
     made.and_then(|mut made| made.write_all(bytes).and_then(|()| made.sync_all()))

@@ -24,7 +24,7 @@ struct Metadata {
     marked: MarkedStat,
     #[serde(skip_serializing_if = "Option::is_none")]
     posix: Option<Posix>,
-    /// Of a symbolic link.
+    /// The target of a symbolic link.
     #[serde(skip_serializing_if = "Option::is_none")]
     target: Option<String>,
 }

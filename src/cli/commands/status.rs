@@ -13,9 +13,9 @@ use ringmaster_protocol::api::{Cluster, NodeInfo, NodeRole, NodeRoom, ServerInfo
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 use ringmaster_protocol::safe_mode::SafeMode;
 
-/// How long each detail is waited for. Some need a leader, and the verdict must not wait for one.
+/// Timeout for each detail request. Some need a leader, and the verdict must not wait for an election.
 const DETAIL_TIMEOUT: Duration = Duration::from_secs(3);
-/// The most rows of a table, so that a large cluster still fits on a screen.
+/// Maximum rows per table, so that a large cluster still fits on a screen.
 const MAX_ROWS: usize = 10;
 
 /// Show the cluster's health on one screen
@@ -184,7 +184,8 @@ fn servers(report: &RingReport) -> String {
     shortened(table, report.status.ring.servers.iter().map(row).collect(), "ring")
 }
 
-/// Renders up to [`MAX_ROWS`] rows. Each comes with whether it is in order; if some are omitted, the others go first.
+/// Renders up to [`MAX_ROWS`] rows, each paired with whether it is healthy. If rows are omitted, the unhealthy ones
+/// come first.
 fn shortened(mut table: Table, mut rows: Vec<(bool, Vec<String>)>, command: &str) -> String {
     let omitted = rows.len().saturating_sub(MAX_ROWS);
     let mut more = String::new();

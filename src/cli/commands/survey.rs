@@ -1,4 +1,4 @@
-//! What an offline recovery finds out about the rest of its cluster before it starts a new generation.
+//! Queries the rest of the cluster before an offline recovery starts a new generation.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -21,19 +21,19 @@ use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
 /// How long a directory node may take to show that it has a leader.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Directory nodes that are asked. A cluster has a handful.
+/// Maximum number of directory nodes to query. A cluster has only a handful.
 const MAX_NODES: usize = 128;
 
-/// A file server that the index names.
+/// The survey result for one file server in the index.
 #[derive(Serialize)]
 pub(super) struct Surveyed {
     pub(super) server_id: u64,
     url: String,
     pub(super) cluster_id: Option<ClusterId>,
     pub(super) generation: Option<Generation>,
-    /// Why its generation is unknown.
+    /// The reason why the server's generation is unknown.
     problem: Option<String>,
-    /// The directory nodes that it knows.
+    /// The directory nodes that the server knows.
     #[serde(skip)]
     nodes: Vec<String>,
 }
@@ -50,7 +50,7 @@ impl Surveyed {
         }
     }
 
-    /// A file server that cannot be asked without the cluster secret.
+    /// The result for a file server that was not contacted, because the cluster secret is unavailable.
     pub(super) fn unasked(server: &Server) -> Self {
         Self::new(server, Err("not contacted, because the node's configuration was not found (--config)".to_owned()))
     }

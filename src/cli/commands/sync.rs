@@ -1,5 +1,6 @@
-//! Two walks over both trees: the first carries what differs, the second deletes what is left over, and only where the first has
-//! met no error. Nothing is remembered between runs. What a run has left undone is what differs at the next.
+//! `ringmaster sync` walks both trees twice. The first pass transfers the files that differ. The second deletes
+//! extraneous entries, and runs only if the first had no error. No state is saved between runs: unfinished work shows
+//! up as a difference in the next run.
 
 mod carry;
 mod delete;
@@ -130,7 +131,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
         true => error.hint("nothing was deleted: --delete runs only after all transfers have succeeded"),
         false => error,
     })?;
-    // What was only to be made has nothing in it.
+    // A destination that did not exist has nothing to delete.
     if args.delete && is_there {
         let plan = sync.check_deletions(&at).await.map_err(|error| error.hint("nothing was deleted"))?;
         summary.deleted = progress.beside(sync.delete(&at, plan)).await?;
@@ -140,7 +141,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The two directories, and whether the second is there.
+/// Resolves both directories. Also returns whether the destination exists.
 async fn open(args: &Args, directory: &Directory) -> Result<(At, bool), CliError> {
     let (from, source) = match &args.from {
         Named::Here(path) if path.is_dir() => (Side::Here(path.clone()), None),
@@ -194,7 +195,7 @@ fn must_be_directory(stat: Stat, remote: &Remote) -> Result<Stat, CliError> {
         .hint("sync works on directories; for a single file, use ringmaster get or put"))
 }
 
-/// Whether one of the two is the other, or in it.
+/// Whether the two directories are the same, or one contains the other.
 fn overlap(source: &Stat, from: &Place, to: &Place) -> bool {
     let same_tree = match &to.owner {
         None => source.permission == PermissionName::Owner,
@@ -211,7 +212,7 @@ fn shown(side: &Side) -> String {
     }
 }
 
-/// One run.
+/// The state of one `sync` invocation.
 struct Run<'a> {
     args: &'a Args,
     out: &'a Output,
@@ -238,7 +239,7 @@ impl Run<'_> {
         self.say(&Change { action, path, bytes, dry_run: self.args.dry_run });
     }
 
-    /// What would be done is what was asked for; what was done is said unless the command is quiet.
+    /// Prints a message. `--quiet` suppresses it, except in a dry run, where it is the requested output.
     fn say(&self, what: &(impl Serialize + ToString)) {
         if self.args.dry_run {
             self.out.answer(what, ToString::to_string);
@@ -247,7 +248,7 @@ impl Run<'_> {
         }
     }
 
-    /// Brings over what differs.
+    /// Transfers the files that differ.
     async fn carry(&self, at: &At, is_there: bool, summary: &mut Summary) -> Result<(), CliError> {
         let Args { checksum: by_checksum, dry_run, preserve, .. } = *self.args;
         let dropped = Dropped::new(preserve);
@@ -287,7 +288,7 @@ impl Run<'_> {
         tally.result()
     }
 
-    /// The files of the first side, each with what the second has in its place. Directories are made on the way.
+    /// Yields each source file, paired with the destination's entry of that name. Creates directories along the way.
     fn files(&self, trees: Trees) -> impl Stream<Item = Result<Pair, CliError>> + Send {
         stream::unfold(trees, move |mut trees| async move {
             loop {
@@ -352,7 +353,7 @@ impl Run<'_> {
         }
     }
 
-    /// `path` is below both directories; empty for the second itself.
+    /// `path` is relative to the two roots, and empty for the destination root itself.
     async fn make(&self, at: &Side, path: &str) -> Result<(), CliError> {
         if !self.args.dry_run {
             match at {

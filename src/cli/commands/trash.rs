@@ -131,7 +131,7 @@ fn describe(page: &Trash, is_first: bool) -> String {
 }
 
 impl Trashed {
-    /// The number of what was meant.
+    /// Resolves the selector to a file id.
     async fn find(&self, directory: &Directory) -> Result<u64, CliError> {
         let path = match self {
             Self::Id(id) => return Ok(*id),
@@ -140,7 +140,7 @@ impl Trashed {
         let (mut found, mut page) = (None, Page { cursor: None, limit: Some(1000) });
         loop {
             let trash = directory.trash(&page).await?;
-            // What was deleted last comes last.
+            // The most recent deletion is listed last.
             found = trash.entries.iter().rfind(|entry| entry.path == path).map(|entry| entry.file_id).or(found);
             page.cursor = trash.next_cursor;
             if page.cursor.is_none() {
@@ -167,7 +167,7 @@ async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, 
     }
     let mut removed = 0;
     loop {
-        // Each is a change of its own, so that one that is sent again takes nothing that came later.
+        // Each request is a separate operation, so a retry does not remove entries that were trashed later.
         let emptied = directory.empty_trash(file_id).await?;
         removed += emptied.removed;
         if !emptied.more {
@@ -181,7 +181,7 @@ async fn empty(directory: &Directory, session: &Session, what: Option<Trashed>, 
     Ok(())
 }
 
-/// Asks at the terminal.
+/// Asks for confirmation at the terminal, and fails unless the user agrees.
 pub(super) async fn confirm(question: String) -> Result<(), CliError> {
     if !stdin().is_terminal() {
         return Err(CliError::usage("cannot ask for confirmation without a terminal").hint("use --yes to confirm"));

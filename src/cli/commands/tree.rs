@@ -42,7 +42,7 @@ pub(super) async fn run(args: Args, session: &Session) -> Result<(), CliError> {
     tally.result()
 }
 
-/// An entry behind the lines that lead to it; `lasts` says of each level whether one more comes.
+/// Formats an entry with its tree-drawing prefix. `lasts` says for each level whether its current entry is the last.
 fn line(lasts: &[bool], stat: &Stat) -> String {
     let Some((last, above)) = lasts.split_last() else { return String::new() };
     let above: String = above.iter().map(|last| if *last { "    " } else { "│   " }).collect();

@@ -1,4 +1,4 @@
-//! The `upgrade` command: converts what release 279eb89 left on one machine.
+//! The `upgrade` command: converts one machine's data and configuration from release 279eb89.
 
 use std::path::PathBuf;
 
@@ -46,7 +46,7 @@ mod server {
     struct Report {
         /// False if there was nothing to do.
         converted: bool,
-        /// Where the old data or the old configuration is.
+        /// The path of the retained old data or configuration.
         kept: Option<PathBuf>,
         members: Vec<String>,
         join_token_file: Option<PathBuf>,
@@ -71,7 +71,7 @@ mod server {
         Ok(())
     }
 
-    /// Also finds the settings that this release would refuse at the node's start.
+    /// Reads the data directory from a configuration. Fails on settings that this release would refuse at startup.
     fn data_dir(path: &Path) -> Result<PathBuf, CliError> {
         let config = DirectoryConfig::load(path, ringmaster_config::environment(), &[]).map_err(|error| {
             CliError::usage(format!("{} has to be changed first:\n  {}", path.display(), error.lines().join("\n  ")))

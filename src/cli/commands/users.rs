@@ -121,7 +121,7 @@ pub(super) async fn command_for_others(directory: &Directory) -> String {
     format!("ringmaster --url {}", url.map_or_else(|_| "URL".to_owned(), |url| url.origin().ascii_serialization()))
 }
 
-/// What is to be said of an account.
+/// Describes an account's role and state, with a leading space. Empty for an ordinary account.
 fn standing(user: &UserInfo) -> String {
     let mut said = Vec::new();
     if user.admin {

@@ -32,9 +32,9 @@ struct Report {
 #[derive(Serialize)]
 struct Backups {
     latest: Option<PathBuf>,
-    /// The newest first.
+    /// Sorted newest first.
     backups: Vec<Dated>,
-    /// What is wrong with the folder, and with indexes that cannot be used at all.
+    /// Errors of the folder itself, and of indexes that cannot be used at all.
     unusable: Vec<String>,
 }
 
@@ -95,7 +95,7 @@ async fn backup(dir: &Path, session: &Session) -> Result<(), CliError> {
             Err(error) => report.unusable.push(format!("{error:#}")),
         }
         let mut known = Named::default();
-        // One that is damaged says nothing about the others.
+        // Continue after a damaged index: the others may be intact.
         for path in folder.list()?.into_iter().rev() {
             telling.begin(format!("reading {}", path.display()), 0);
             let verified = Index::open(&path).and_then(|index| {

@@ -12,12 +12,11 @@ use ringmaster_domain::WallTime;
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::api::{self, Replication, Ring};
 
-/// Between two looks.
 const PAUSE: Duration = Duration::from_secs(1);
-/// A second screen, without a cursor, on which long lines are cut.
+/// Switches to the alternate screen, hides the cursor and turns off line wrapping.
 const OPEN: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
 const CLOSE: &str = "\x1b[?7h\x1b[?25h\x1b[?1049l";
-/// To the corner; then each line clears what is behind it, and the last one what is below.
+/// A redraw moves the cursor home, clears the rest of each line, and finally clears everything below.
 const HOME: &str = "\x1b[H";
 const CLEAR_LINE: &str = "\x1b[K\n";
 const CLEAR_BELOW: &str = "\x1b[J";
@@ -45,7 +44,7 @@ pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
             seen = look(&directory) => seen,
             _ = &mut interrupted => return Ok(()),
         };
-        // No answer may be an election, or a node that is gone: this is what somebody watches for.
+        // Keep running while the cluster is unavailable: the user may be watching an election or a node failure.
         let seen = match seen {
             Err(error) if error.exit != Exit::Unavailable => return Err(error),
             seen => seen,
@@ -89,7 +88,7 @@ fn line(seen: &Seen) -> String {
     format!("{servers}: {}", summary(&seen.replication).trim_end().replace('\n', "; "))
 }
 
-/// The terminal, which is as it was when this is dropped.
+/// Restores the terminal when dropped.
 struct Screen;
 
 impl Screen {
@@ -112,6 +111,6 @@ impl Drop for Screen {
 
 fn write(text: &str) {
     let mut stdout = stdout().lock();
-    // A terminal that is gone needs nothing more.
+    // Ignore errors: the terminal may have been closed.
     let _ = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
 }

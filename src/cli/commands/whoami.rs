@@ -17,7 +17,7 @@ struct Caller {
 }
 
 pub(super) async fn run(_: Args, session: &Session) -> Result<(), CliError> {
-    // A path without an owner is one in the caller's own tree.
+    // A path without an owner is in the caller's own tree.
     let root = FileName { path: Some("/".to_owned()), ..FileName::default() };
     let stat = session.directory()?.stat(&root).await?;
     let caller = Caller { username: stat.owner, user_id: stat.owner_id };

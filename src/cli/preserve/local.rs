@@ -55,7 +55,7 @@ pub(crate) fn set_mode(path: &Path, mode: u32) -> Result<(), CliError> {
         let own = if found.is_dir() { found.mode() & SET_GROUP_ID } else { 0 };
         let permissions = Permissions::from_mode(mode & MODE_BITS | own);
         match open(path) {
-            // Its owner may not read it. A link gives another error.
+            // The owner lacks read permission. A link would fail with a different error.
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => fs::set_permissions(path, permissions),
             opened => opened?.set_permissions(permissions),
         }
@@ -101,7 +101,7 @@ impl DirectoryModes {
     }
 }
 
-/// Covers a download that fails or is interrupted, and has its own error to report.
+/// Sets the modes after a failed or interrupted download. Errors are ignored, because the download reports its own.
 impl Drop for DirectoryModes {
     fn drop(&mut self) {
         let _ = self.finish();

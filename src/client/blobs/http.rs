@@ -37,65 +37,65 @@ use ringmaster_types::{BlobId, ClusterId, CopyId, ServerId};
 /// For calls that carry no file data. It ends before Linux repeats a lost SYN, so one lost packet fails the call. A longer one
 /// would delay every write that checks its copy on a machine that has just died.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// For a call that moves no blob bytes, and for each piece of one that does.
+/// Timeout for a call that transfers no blob data, and for each chunk of a transfer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Shorter than the file server's own limit on idle connections, so that the client closes first.
 const POOL_IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-/// Per file server.
+/// Maximum number of idle connections per file server.
 const MAX_IDLE_CONNECTIONS: usize = 64;
-/// How long another file server may read what it is to copy, beside the time that the bytes take.
+/// Lifetime of the capability to read the source of a copy, in addition to the transfer time.
 const COPY_LIFETIME_MS: u64 = 60_000;
-/// How slow a copy between two servers may be before its permission to read ends, unless it is paced slower still.
+/// Bytes per second assumed when computing the lifetime of a copy's read capability, unless the copy is paced slower.
 const SLOWEST_COPY: u64 = 1024 * 1024;
-/// How slow a server may be at reading a copy from its own disk, beside [`ANSWER_TIMEOUT`].
+/// Disk read rate, in bytes per second, from which a verification's time beyond [`RESPONSE_TIMEOUT`] is computed.
 const SLOWEST_VERIFY: u64 = 20 * 1024 * 1024;
-/// The same where it is one of many that share the disk, however fast it is allowed to be.
+/// Cap on the assumed read rate of a paced verification, which shares the disk with many others.
 const SLOWEST_PACED_VERIFY: u64 = 4 * 1024 * 1024;
 
-/// The cluster that this node belongs to, once it knows.
+/// Returns this node's cluster id, once it is known.
 type ClusterSource = Arc<dyn Fn() -> Option<ClusterId> + Send + Sync>;
 
-/// The generation of the directory node that calls.
+/// Returns the generation of the calling directory node.
 type StampSource = Arc<dyn Fn() -> Stamp + Send + Sync>;
 
-/// The key that a directory node signs with, as of now.
+/// Returns a directory node's current signing key.
 pub type Signer = Arc<dyn Fn() -> SigningKey + Send + Sync>;
 
 /// File servers reached over HTTP. A clone shares the connections.
 #[derive(Clone)]
 pub struct HttpBlobs {
     members: Members,
-    /// For the calls of `batches`.
+    /// Connections for batched calls.
     pool: Pool,
-    /// For streamed copies. These connections grow large buffers, so they are kept apart.
+    /// Connections for streamed copies. They grow large buffers, so they have their own pool.
     transfers: Pool,
-    /// Signs what another file server is to come with.
+    /// Signs the capability that one file server presents to another.
     signer: Option<Signer>,
     cluster_id: ClusterSource,
     stamp: Option<StampSource>,
     clock: SharedClock,
-    /// Small copies, small parts to be read, and copies to be deleted that wait for a call.
+    /// Queues of small writes, small reads and deletions that wait to be batched.
     puts: Batches<BatchedCopy, StoredCopy>,
     gets: Batches<Part, Option<OpenCopy>>,
     deletions: Batches<Deletion, ()>,
-    /// Where no user waits: the turns of parts that are asked for by themselves.
+    /// Set for background work. Limits concurrent reads that fall back from a batch to a call of their own.
     background: Option<Arc<Turns>>,
     is_for_last_copies: bool,
-    /// Of the request on whose behalf a call is made.
+    /// The id of the request on whose behalf calls are made.
     request_id: Option<Arc<str>>,
 }
 
 impl HttpBlobs {
-    /// `cluster_id` is asked at each call; while it knows none, calls are refused.
+    /// `cluster_id` is evaluated for each call; calls are refused while it returns `None`.
     ///
-    /// `signer` is a directory node's, without which no copies can be ordered.
+    /// Only directory nodes have a `signer`, which is required to request copies between servers.
     pub fn new(
         credentials: Credentials,
         signer: Option<Signer>,
         cluster_id: impl Fn() -> Option<ClusterId> + Send + Sync + 'static,
         clock: SharedClock,
     ) -> Self {
-        // For users, in the background, and for last copies.
+        // One set of connections each for user requests, background work and the repair of last copies.
         let pool = Pool::new(credentials.clone(), 3 * batches::CONNECTIONS);
         let transfers = Pool::new(credentials.clone(), MAX_IDLE_CONNECTIONS);
         let members = Members::new(credentials, |client| {
@@ -135,7 +135,8 @@ impl HttpBlobs {
         stamp.filter(|stamp| !stamp.generation.is_original()).into_iter().flat_map(Stamp::headers)
     }
 
-    /// The same for work that no user waits for. Its small copies and parts go in calls of their own, because hundreds come at once.
+    /// Returns a client for background work. Its small writes and reads are batched separately, because hundreds arrive
+    /// at once.
     #[must_use]
     pub fn in_background(&self) -> Self {
         let background = Some(Arc::default());
@@ -166,7 +167,7 @@ impl HttpBlobs {
         }
     }
 
-    /// As [`Blobs::get`], with a capability that somebody else minted.
+    /// As [`Blobs::get`], with a capability that another member minted.
     ///
     /// # Errors
     /// As [`Blobs::get`].
@@ -203,7 +204,7 @@ impl HttpBlobs {
         .boxed()
     }
 
-    /// One page of what the server holds, in ascending order of blob ids.
+    /// Lists one page of the server's copies, in ascending order of blob ids.
     ///
     /// # Errors
     /// As for the other calls.
@@ -226,7 +227,7 @@ impl HttpBlobs {
         Ok(page)
     }
 
-    /// Has the server read and check everything that it holds. One that is at it already goes on.
+    /// Asks the server to read and verify all its copies. A scrub that is already running continues.
     ///
     /// # Errors
     /// As for the other calls.
@@ -296,7 +297,7 @@ impl HttpBlobs {
         })
     }
 
-    /// For a call that may run in a task of its own.
+    /// Clones the client and captures the current request id, for a call that may run in another task.
     fn on_behalf(&self) -> Self {
         Self { request_id: self.request_id.clone().or_else(request_id::current), ..self.clone() }
     }
@@ -484,7 +485,7 @@ fn from_receipt(receipt: &Receipt) -> StoredCopy {
     StoredCopy { cluster_id, server_id, epoch, copy_id, size, sha256 }
 }
 
-/// How long a copy may go on asking its source for the rest, in milliseconds.
+/// How long the target of a copy may keep reading from the source, in milliseconds.
 fn copy_lifetime_ms(size: u64, bytes_per_second: Option<u64>) -> u64 {
     let slowest = bytes_per_second.unwrap_or(SLOWEST_COPY).clamp(1, SLOWEST_COPY);
     COPY_LIFETIME_MS.saturating_add((size / slowest).saturating_mul(1000))

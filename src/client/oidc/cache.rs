@@ -1,4 +1,4 @@
-//! What was fetched once and is kept, fetched again at a bounded pace.
+//! A cached value with rate-limited refreshes.
 
 use std::time::Duration;
 
@@ -7,20 +7,20 @@ use tokio::sync::Mutex;
 use super::IdentityProviderError;
 use ringmaster_platform::clock::SharedClock;
 
-/// How old what is kept may be, and how long nobody is asked after the last time, whatever came of that.
+/// The maximum age of a cached value, and the minimum interval between fetches, successful or not.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
     pub(super) fresh: Duration,
     pub(super) between: Duration,
 }
 
-/// One value. Whoever asks while it is being fetched waits, and shares it: a thousand logins at once fetch it once.
+/// Caches one value. Concurrent callers wait for and share a single fetch.
 pub(super) struct Kept<T>(Mutex<Last<T>>);
 
 struct Last<T> {
-    /// With when it came.
+    /// The time of the fetch, and the value.
     value: Option<(Duration, T)>,
-    /// When it was tried last, and what was wrong.
+    /// The time of the last fetch attempt, and its error, if any.
     tried: Option<(Duration, Option<IdentityProviderError>)>,
 }
 
@@ -31,7 +31,7 @@ impl<T> Default for Kept<T> {
 }
 
 impl<T: Clone> Kept<T> {
-    /// What is kept, or what `fetch` brings. An older one does while no newer one is to be had.
+    /// Returns the cached value, refreshing it with `fetch` when due. Falls back to a stale value if the refresh fails.
     pub(super) async fn get(
         &self,
         pace: Pace,
@@ -86,7 +86,7 @@ mod tests {
         let all = (0..10).map(|number| kept.get(again, &clock, fetch(Ok(number))));
         assert_eq!(futures_util::future::join_all(all).await, vec![Ok(0); 10]);
         assert_eq!(fetched.load(Ordering::Relaxed), 2);
-        // An old one is better than none.
+        // A stale value is better than none.
         let old = Pace { fresh: Duration::ZERO, between: Duration::ZERO };
         assert_eq!(kept.get(old, &clock, fetch(Err(down))).await, Ok(0));
     }

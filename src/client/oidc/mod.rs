@@ -1,8 +1,8 @@
 //! A client for an OpenID Connect identity provider: discovery, signing keys, code exchange and token validation.
 //!
-//! An issuer may be down, slow, or lie. So each answer is bounded in size and time, what was fetched is kept, and nobody's
-//! tokens make this side ask more often than `kept` allows. What an issuer says of itself is believed as far as it goes by
-//! its own name: another issuer's tokens, and algorithms by which whoever knows the public key could sign, are refused.
+//! A provider may be down, slow or dishonest. Responses are therefore bounded in size and time, and cached, and no
+//! token can cause more requests than the refresh policy allows. A provider is trusted only for its own issuer name.
+//! Tokens of other issuers are refused, as are algorithms with which the public key would suffice to sign.
 
 mod cache;
 mod claims;
@@ -29,41 +29,40 @@ use cache::{Kept, Pace};
 use ringmaster_platform::clock::SharedClock;
 use token::{Expected, Keys};
 
-/// For an answer, its body included.
+/// Includes reading the body.
 const ANSWER: Duration = Duration::from_secs(5);
-/// The longest answer that is read.
 const MOST_BYTES: usize = 256 * 1024;
-/// What was fetched is fetched again after an hour, and an issuer that has failed is left alone for some seconds.
+/// Refreshes cached data after an hour, and waits a few seconds after a failure.
 const HOURLY: Pace = Pace { fresh: Duration::from_secs(3600), between: Duration::from_secs(5) };
-/// For a key that is not known: whoever sends made-up tokens has the issuer asked once a minute.
+/// Refresh policy for an unknown key: forged tokens cause at most one request per minute.
 const UNKNOWN_KEY: Pace = Pace { fresh: Duration::from_secs(60), between: Duration::from_secs(60) };
 
-/// Why a login by the issuer came to nothing. The texts are for the log alone.
+/// The reason why an OIDC login failed. The messages are only for the log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityProviderError {
     #[error("the identity provider cannot be reached: {0}")]
     Unreachable(String),
-    /// Somebody has to look at the issuer, or at what is configured here.
+    /// The provider or the local configuration needs an operator's attention.
     #[error("unexpected response from the identity provider: {0}")]
     Wrong(String),
-    /// The code was used, has ended, or is none.
+    /// The authorization code is used, expired or invalid.
     #[error("the identity provider refused the authorization code: {0}")]
     Refused(String),
     #[error("{0}")]
     Token(#[from] Fault),
 }
 
-/// As whom this side is known to the issuer.
+/// This cluster's client registration at the identity provider.
 #[derive(Clone)]
 pub struct Client {
-    /// As the issuer writes it.
+    /// The issuer URL, exactly as the provider spells it.
     pub issuer: String,
     pub client_id: String,
-    /// Nothing for a client that the issuer knows by its name alone.
+    /// `None` for a public client.
     pub secret: Option<String>,
-    /// What the issuer is asked to say of its users, as OAuth has it.
+    /// The OAuth scopes to request, separated by spaces.
     pub scope: &'static str,
-    /// One more scope, asked for where the issuer says that it has one of that name; empty for none.
+    /// An additional scope, requested if the provider supports it; empty for none.
     pub more: String,
 }
 
@@ -71,7 +70,8 @@ pub struct Client {
 #[derive(Clone, Default)]
 #[non_exhaustive]
 pub struct Options {
-    /// The exact scopes to request. They replace [`Client::scope`], [`Client::more`] and `optional_scopes`.
+    /// The exact scopes to request. They replace [`OidcClientConfig::scope`], [`OidcClientConfig::more`] and
+    /// `optional_scopes`.
     pub scopes: Option<Vec<String>>,
     /// Further scopes to request if the provider lists them as supported.
     pub optional_scopes: Vec<String>,
@@ -94,7 +94,7 @@ pub struct IdentityProvider {
     keys: Kept<Keys>,
 }
 
-/// What an issuer says of itself (OpenID Connect Discovery 1.0), as far as it is used here.
+/// The fields of a provider's metadata (OpenID Connect Discovery 1.0) that this client uses.
 #[derive(Clone, Debug, Deserialize)]
 struct Description {
     issuer: String,
@@ -120,19 +120,19 @@ fn url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Url, D::Error> {
     Url::parse(&String::deserialize(deserializer)?).map_err(D::Error::custom)
 }
 
-/// What every issuer has to support.
+/// Every provider must support RS256.
 fn rs256() -> Vec<String> {
     vec!["RS256".to_owned()]
 }
 
-/// The answer to a code.
+/// The response to an authorization code exchange.
 #[derive(Deserialize)]
 struct Tokens {
     id_token: String,
     access_token: Option<String>,
 }
 
-/// A refusal (RFC 6749, section 5.2).
+/// An error response (RFC 6749, section 5.2).
 #[derive(Default, Deserialize)]
 struct Refusal {
     #[serde(default)]
@@ -140,7 +140,7 @@ struct Refusal {
     error_description: Option<String>,
 }
 
-/// What goes along to the issuer, and has to come back.
+/// The parameters of one authorization request, which bind the provider's response to it.
 #[derive(Clone, Copy, Debug)]
 pub struct Attempt<'a> {
     pub state: &'a str,
@@ -190,10 +190,10 @@ impl IdentityProvider {
         &self.client.issuer
     }
 
-    /// Where a browser logs in, to come back with a code.
+    /// Returns the URL at which a browser logs in to obtain an authorization code.
     ///
     /// # Errors
-    /// When the issuer does not say where.
+    /// If discovery fails.
     pub async fn authorization(&self, attempt: Attempt<'_>) -> Result<String, IdentityProviderError> {
         let Description { authorization_endpoint: mut url, scopes_supported, .. } = self.description().await?;
         let scope = self.scope(&scopes_supported);
@@ -223,11 +223,11 @@ impl IdentityProvider {
         scopes.join(" ")
     }
 
-    /// Whether an answer is this issuer's, by the name that came with it (RFC 9207): a browser may have been sent here with the
-    /// code of another one.
+    /// Checks the `iss` parameter of an authorization response (RFC 9207), because a browser may arrive with another
+    /// provider's code.
     ///
     /// # Errors
-    /// When the issuer does not say whether it names itself.
+    /// If the parameter is absent and discovery fails.
     pub async fn is_named(&self, said: Option<&str>) -> Result<bool, IdentityProviderError> {
         match said {
             Some(said) => Ok(said == self.client.issuer),
@@ -275,7 +275,8 @@ impl IdentityProvider {
         })
     }
 
-    /// A form for the issuer, with what shows who sends it: in the header, where the issuer does not ask for it in the form.
+    /// Builds a token request. The client secret goes in the `Authorization` header, unless the provider only accepts
+    /// it in the form.
     fn redemption(&self, description: &Description, fields: &[(&str, &str)]) -> RequestBuilder {
         let mut form = Serializer::new(String::new());
         form.extend_pairs(fields);
@@ -298,11 +299,11 @@ impl IdentityProvider {
         request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form.finish())
     }
 
-    /// What a token says, once it is certain that this issuer says it, now, and to this client. `nonce` is that of the login
-    /// which it answers; nothing for one that a program has brought.
+    /// Verifies a token's signature, issuer, validity period and audience, and returns its claims. `nonce` is that of
+    /// the browser login, or `None` for a token that a program presents.
     ///
     /// # Errors
-    /// When the token does not hold, or the issuer's keys cannot be had.
+    /// If the token is invalid, or the provider's keys cannot be fetched.
     pub async fn verify(&self, token: &str, nonce: Option<&str>) -> Result<Claims, IdentityProviderError> {
         let description = self.description().await?;
         let head = token::head(token, &description.id_token_signing_alg_values_supported)?;
@@ -362,7 +363,7 @@ impl IdentityProvider {
     }
 }
 
-/// No more than is bounded.
+/// Reads a body of at most `MAX_RESPONSE_BYTES`.
 async fn read(mut answer: Response) -> Result<Vec<u8>, IdentityProviderError> {
     let mut body = Vec::new();
     while let Some(piece) = answer.chunk().await.map_err(|error| unreachable(&error))? {

@@ -1,7 +1,6 @@
-//! The signatures under tokens, checked by the cryptography that everything else here uses.
+//! Verifies token signatures with `ring`, which the rest of the project uses too.
 //!
-//! `jsonwebtoken` has whoever uses it choose its cryptography; its own choices would be a second and a third library for
-//! what ring does.
+//! `jsonwebtoken` requires a crypto provider. Its built-in providers would add libraries that duplicate `ring`.
 
 use std::sync::Once;
 
@@ -13,7 +12,7 @@ use ring::signature::{
     ECDSA_P256_SHA256_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents, UnparsedPublicKey,
 };
 
-/// By whom tokens may be signed: with a key that its issuer alone has. Of others none is ever checked.
+/// The only accepted algorithms. They are asymmetric, so only the issuer can sign.
 pub(super) const ALGORITHMS: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
 
 static PROVIDER: CryptoProvider = CryptoProvider {
@@ -22,10 +21,10 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Has `jsonwebtoken` use it, in all of this process.
+/// Installs the provider for `jsonwebtoken`, process-wide.
 pub(super) fn install() {
     static ONCE: Once = Once::new();
-    // An error says that there is one already: nobody else installs any.
+    // This fails only if a provider is already installed, and no other code installs one.
     ONCE.call_once(|| {
         let _ = PROVIDER.install_default();
     });
@@ -68,7 +67,7 @@ impl Verifier<Vec<u8>> for Ring {
     }
 }
 
-/// Some issuers write a zero before numbers, which ring does not take.
+/// Some issuers pad RSA integers with a leading zero, which `ring` rejects.
 fn number(bytes: &[u8]) -> &[u8] {
     let from = bytes.iter().position(|byte| *byte != 0).unwrap_or(bytes.len());
     &bytes[from..]

@@ -1,4 +1,4 @@
-//! A token of the issuer's: who has signed it, for whom, until when, and what it says.
+//! Validates an identity provider's tokens: signature, audience, validity period and claims.
 
 use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse};
@@ -10,18 +10,17 @@ use subtle::ConstantTimeEq as _;
 use super::Claims;
 use super::signatures::{ALGORITHMS, install};
 
-/// By how many seconds the issuer's clock and the cluster's may be apart.
+/// Tolerated difference between the provider's clock and the cluster's.
 const SKEW: u64 = 60;
-/// The longest token that is looked at, in bytes.
 const LONGEST: usize = 16 * 1024;
-/// Keys of one issuer that are kept.
+/// Maximum number of cached keys per provider.
 const MOST_KEYS: usize = 100;
-/// What a token may say that it is. One that tells of a logout is signed by the same keys for the same client.
+/// Accepted values of the `typ` header. Excludes logout tokens, which have the same keys and audience.
 const TYPES: [&str; 3] = ["jwt", "at+jwt", "application/at+jwt"];
 /// The claims that name the client that requested a token: in OpenID Connect, RFC 9068, Entra ID's version 1 and Okta.
 const REQUESTER_CLAIMS: [&str; 4] = ["azp", "client_id", "appid", "cid"];
 
-/// Why a token does not hold.
+/// The reason why a token is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Fault {
     #[error("the ID token is malformed")]
@@ -51,14 +50,14 @@ pub enum Fault {
     Nonce,
 }
 
-/// By which key a token says that it is signed, not yet checked.
+/// The unverified algorithm and key id of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     algorithm: Algorithm,
     key_id: Option<String>,
 }
 
-/// What a token has to be.
+/// The values that a token is validated against.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Expected<'a> {
     pub(super) issuer: &'a str,
@@ -66,16 +65,16 @@ pub(super) struct Expected<'a> {
     /// Other clients that may have requested a token that a program presents.
     pub(super) accepted_clients: &'a [String],
     pub(super) nonce: Option<&'a str>,
-    /// In seconds since 1970.
+    /// The current Unix time, in seconds.
     pub(super) now: u64,
 }
 
-/// `announced` are the algorithms that the issuer says it uses.
+/// `advertised` lists the algorithms from the provider's discovery document.
 pub(super) fn head(token: &str, announced: &[String]) -> Result<Head, Fault> {
     if token.len() > LONGEST {
         return Err(Fault::Form);
     }
-    // `none` is no algorithm there.
+    // The library rejects the algorithm `none`.
     let head = jsonwebtoken::decode_header(token).map_err(|_| Fault::Form)?;
     let typed = head.typ.is_none_or(|typ| TYPES.iter().any(|known| typ.eq_ignore_ascii_case(known)));
     let algorithm = head.alg;
@@ -92,11 +91,11 @@ fn is_named(algorithm: Algorithm, name: &str) -> bool {
     name.parse::<Algorithm>().is_ok_and(|named| named == algorithm)
 }
 
-/// The keys of an issuer that can be used here.
+/// A provider's usable signing keys.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Keys(Vec<(Option<String>, Algorithm, DecodingKey)>);
 
-/// As it comes. A key that is not understood is nobody's loss but its own.
+/// A raw JSON Web Key Set. Keys are parsed individually, so an unsupported key does not affect the others.
 #[derive(Deserialize)]
 pub(super) struct KeySet {
     keys: Vec<Value>,
@@ -119,7 +118,7 @@ impl Keys {
         Self(known.collect())
     }
 
-    /// The key that a token names. One that names none is signed by the only one that there is.
+    /// Finds a token's key. Without a key id, exactly one key must match the algorithm.
     pub(super) fn find(&self, head: &Head) -> Option<&DecodingKey> {
         let mut fitting = self
             .0
@@ -131,14 +130,14 @@ impl Keys {
     }
 }
 
-/// What the token says, if it is as it has to be.
+/// Validates a token and returns its claims.
 pub(super) fn read(token: &str, head: &Head, key: &DecodingKey, expected: Expected<'_>) -> Result<Claims, Fault> {
     install();
     let mut validation = Validation::new(head.algorithm);
     validation.set_issuer(&[expected.issuer]);
     validation.set_audience(&[expected.client_id]);
     validation.set_required_spec_claims(&["iss", "aud", "sub", "exp"]);
-    // By the time that the cluster's machines agree on, below.
+    // Expiry is checked below, against the cluster's agreed time.
     validation.validate_exp = false;
     let found = jsonwebtoken::decode::<Map<String, Value>>(token, key, &validation);
     let all = found.map_err(|error| match error.kind() {
@@ -156,12 +155,12 @@ pub(super) fn read(token: &str, head: &Head, key: &DecodingKey, expected: Expect
     if !holds || seconds("nbf").is_some_and(|begin| begin > latest) {
         return Err(Fault::Time);
     }
-    // It tells of a logout, whatever it says that it is.
+    // The `events` claim marks a logout token, whatever its `typ`.
     if all.contains_key("events") {
         return Err(Fault::Form);
     }
     let text = |name: &str| all.get(name).and_then(Value::as_str);
-    // The library takes a list that has it among others.
+    // The library would also accept a list that contains the issuer.
     if text("iss") != Some(expected.issuer) {
         return Err(Fault::Issuer);
     }
@@ -170,7 +169,7 @@ pub(super) fn read(token: &str, head: &Head, key: &DecodingKey, expected: Expect
         if !same {
             return Err(Fault::Nonce);
         }
-        // Of several whom it is meant for, it says who has asked.
+        // A token with several audiences must name the requesting client in `azp`.
         let several = all.get("aud").and_then(Value::as_array).is_some_and(|all| all.len() > 1);
         if text("azp").map_or(several, |by| by != expected.client_id) {
             return Err(Fault::Audience);

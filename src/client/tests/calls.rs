@@ -1,4 +1,4 @@
-//! What the client makes of nodes that fail: which attempts it makes, under which key, and what it ends in.
+//! How the client handles failing nodes: its attempts, their idempotency keys, and the final result.
 
 use std::time::{Duration, Instant};
 
@@ -90,7 +90,7 @@ async fn a_body_that_did_not_arrive_is_sent_again() {
     assert_eq!((seen.len(), seen[0].key() == seen[1].key()), (2, true));
 }
 
-/// As the reference says: wait for Retry-After, send it again. Another node need not be as busy.
+/// As the API reference says, the client waits for `Retry-After` and retries. Another node may be less busy.
 #[tokio::test]
 async fn too_many_requests_are_sent_again() {
     let busy = Node::start(|number, _| match number {
@@ -121,7 +121,7 @@ async fn nobody_there_is_unavailable_and_ends_by_the_deadline() {
 
 #[tokio::test]
 async fn a_change_that_may_have_been_made_is_never_called_undone() {
-    // The first attempt may have been done, and the later ones, which were not, cannot tell.
+    // The first attempt may have taken effect, and the later refusals do not reveal whether it did.
     let node = Node::start(|number, _| match number {
         0 => Play::HangUp,
         _ => Play::problem(Code::NoLeader),
@@ -203,7 +203,7 @@ async fn a_client_of_one_node_stays_with_it() {
 
 #[tokio::test]
 async fn a_node_that_is_not_ready_is_left_for_one_that_is() {
-    // As a node that is cut off from its fellows, and holds on to what it was asked.
+    // This node behaves as if it were partitioned from its peers: requests to it hang.
     let cut_off = Node::start(|_, seen| match seen.path() {
         "/readyz" => Play::problem(Code::NoLeader),
         _ => Play::Hang,
@@ -240,7 +240,7 @@ async fn a_slow_node_is_waited_for_while_no_other_is_ready() {
     assert_eq!(asked(&first) + asked(&second), 1, "an election is waited for where the request is");
 }
 
-/// On the other side of the earth, or behind a line that an upload fills: no node is better than the one that was asked.
+/// With a distant cluster, or a link that an upload saturates, no other node would respond sooner.
 #[tokio::test]
 async fn nodes_that_are_all_far_away_are_waited_for() {
     let script = |_, seen: &ringmaster_harness::scripted::Seen| match seen.path() {

@@ -1,4 +1,4 @@
-//! Uploads that are sent again from their start, and downloads that go on where they broke off.
+//! Uploads that restart and downloads that resume after an interruption.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -144,7 +144,7 @@ async fn a_file_that_is_cut_short_is_an_error_and_not_half_a_file() {
     assert!(Source::file(std::env::temp_dir()).await.is_err(), "a directory is no source");
 }
 
-/// A node that takes a small file in one request, and a large one by an upload of which nothing has come.
+/// Scripts a node that accepts a small file in one request, and a large one as a resumable upload at offset 0.
 fn resumable(seen: &Seen) -> Play {
     let id = format!("/uploads/{}", "0a".repeat(16));
     match (seen.method.as_str(), seen.path()) {
@@ -155,7 +155,7 @@ fn resumable(seen: &Seen) -> Play {
     }
 }
 
-/// Each request of a large upload may take hours. Only what comes after it broke off counts as trying.
+/// Each request of a large upload may take hours. Only the time after an interruption counts against `retry_for`.
 #[tokio::test]
 async fn an_upload_that_broke_off_after_a_long_time_goes_on() {
     const LENGTH: usize = (64 << 20) + 1;
@@ -164,7 +164,7 @@ async fn an_upload_that_broke_off_after_a_long_time_goes_on() {
     let node = Node::start_reading(Some(0), move |_, seen| match seen.method.as_str() {
         "PATCH" if seen_patches.fetch_add(1, Ordering::Relaxed) < 12 => Play::HangUp,
         "PATCH" => Play::with(204, &[("ringmaster-file-id", "1".to_owned())], ""),
-        // A byte more each time.
+        // The offset advances by one byte with each attempt.
         "HEAD" => Play::with(200, &[("upload-offset", seen_patches.load(Ordering::Relaxed).to_string())], ""),
         _ if seen.path() == "/stat" => Play::json(200, &stat("/a", 1, &whole)),
         _ => resumable(seen),
@@ -174,7 +174,7 @@ async fn an_upload_that_broke_off_after_a_long_time_goes_on() {
     file.as_file().set_len(LENGTH as u64).expect("set");
     let limits = Limits { retry_for: Duration::from_millis(300), ..Limits::default() };
     let directory = Directory::with_limits(vec![node.url.clone()], None, limits).expect("a client");
-    // Slower than the time for trying.
+    // The upload takes longer than `retry_for`.
     let progress: Progress = Arc::new(|_| std::thread::sleep(Duration::from_millis(400)));
     let options = WriteOptions { progress: Some(progress), ..WriteOptions::default() };
     let source = Source::file(file.path()).await.expect("readable");
@@ -184,7 +184,7 @@ async fn an_upload_that_broke_off_after_a_long_time_goes_on() {
 
 #[tokio::test]
 async fn a_file_that_is_changed_while_it_is_sent_is_not_stored() {
-    // One that is read before it is sent, and one that is too large for that.
+    // One file is small enough to be read before it is sent, and the other is not.
     for length in [1_u64 << 20, (64 << 20) + 1] {
         let node = Node::start(|_, seen| resumable(seen)).await;
         let file = tempfile::NamedTempFile::new().expect("a file");
@@ -246,7 +246,7 @@ async fn the_digest_is_announced_and_the_answer_compared() {
 
 #[tokio::test]
 async fn an_upload_that_nobody_takes_ends() {
-    // The body is more than what the sockets between the two hold.
+    // The body is larger than the socket buffers.
     let deaf = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url: Url = format!("http://{}", deaf.local_addr().expect("an address")).parse().expect("a url");
     let limits =
@@ -258,7 +258,7 @@ async fn an_upload_that_nobody_takes_ends() {
     assert!(matches!(error.kind(), ErrorKind::Unavailable), "none can have the whole of it: {error:?}");
 }
 
-/// Serves `content` from wherever a range asks, and at most `most` bytes at a time.
+/// Serves `content` from the start of the requested range, at most `max_bytes` per response.
 fn serve_parts(content: Vec<u8>, most: usize, stalls: bool) -> impl Fn(usize, &Seen) -> Play + Send + Sync {
     move |_, seen| {
         let from = seen.header("range").map_or(0, |range| {

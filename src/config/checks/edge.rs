@@ -1,4 +1,4 @@
-//! What has to hold where a process meets those who are not of the cluster.
+//! Validates the external interfaces: metrics, client TLS, S3 and OIDC.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -8,7 +8,7 @@ use url::Host;
 use super::super::{DirectoryConfig, Oidc, S3};
 use super::Problems;
 
-/// `others` are the addresses that the process has already.
+/// `others` are the process's other listen addresses.
 pub(super) fn metrics(
     listen: SocketAddr,
     token_file: Option<&Path>,
@@ -30,7 +30,7 @@ pub(super) fn metrics(
     });
 }
 
-/// Users of other machines are served over TLS, unless somebody has said that they need not be.
+/// Requires TLS for clients on other machines, unless `insecure` is set.
 pub(super) fn users(config: &DirectoryConfig, problems: &mut Problems) {
     let advertise = config.node.advertise();
     let (certificate, key) = (&config.tls.certificate, &config.tls.key);
@@ -54,7 +54,7 @@ pub(super) fn users(config: &DirectoryConfig, problems: &mut Problems) {
     });
 }
 
-/// `taken` are the addresses that the process has already.
+/// `taken` are the process's other listen addresses.
 pub(super) fn s3(config: &S3, taken: &[(&str, SocketAddr)], problems: &mut Problems) {
     if let Some(listen) = config.listen {
         problems.listen("s3.listen", listen);
@@ -74,7 +74,7 @@ pub(super) fn s3(config: &S3, taken: &[(&str, SocketAddr)], problems: &mut Probl
     });
 }
 
-/// What the issuer says decides who somebody is, so nobody may stand between.
+/// The identity provider authenticates users, so it must be reached over TLS or loopback.
 pub(super) fn oidc(config: &Oidc, problems: &mut Problems) {
     let Some(issuer) = &config.issuer else { return };
     for problem in config.problems() {

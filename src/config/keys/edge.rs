@@ -1,4 +1,4 @@
-//! The keys for where a process meets those who are not of the cluster.
+//! The keys for metrics, client TLS, proxies and the public URL.
 
 use super::DefaultValue::{Absent, Value};
 use super::Takes::{Address, Boolean, Networks, Path, Url};

@@ -1,4 +1,4 @@
-//! The keys for the port at which S3 is spoken.
+//! The keys for the S3 API.
 
 use super::DefaultValue::{Absent, Value};
 use super::Takes::{Address, Boolean, Choice, Integer, Origins, Text, Webhooks};

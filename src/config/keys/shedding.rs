@@ -1,4 +1,4 @@
-//! The keys for how many requests of each class a node has in hand.
+//! The keys that limit a node's concurrent requests, by class.
 
 use super::DefaultValue::Value;
 use super::Takes::Integer;

@@ -1,4 +1,4 @@
-//! What a person sees who gets a configuration wrong, and that the sources are ranked as promised.
+//! The error messages for invalid configurations, and the precedence of the sources.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -77,7 +77,7 @@ fn owned(env: &[(&str, &str)]) -> Vec<(String, String)> {
     env.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
 }
 
-/// The message of a directory node's configuration in which `from` became `to`.
+/// The error for a directory node's configuration in which `from` is replaced by `to`.
 #[track_caller]
 fn refused(from: &str, to: &str) -> String {
     assert!(DIRECTORY.contains(from), "the test no longer fits its file: {from}");
@@ -404,7 +404,7 @@ fn users_of_other_machines_are_served_over_tls_unless_somebody_says_otherwise() 
     assert_eq!(config.node.advertise().as_str(), "https://files.example:443");
     let (certificate, key) = config.tls().expect("both are there");
     assert_eq!((certificate, key), (Path::new("c.pem"), Path::new("k.pem")));
-    // Nobody says what clients are told: it follows.
+    // Without `advertise`, the URL for clients is derived from the other settings.
     let text = DIRECTORY
         .replace("advertise = \"http://127.0.0.1:3041\"\n", "")
         .replace("http://127.0.0.1:3041", "https://127.0.0.1:3041");

@@ -1,4 +1,4 @@
-//! Whose data directory this is: `node.json`, and the lock that keeps a second process out.
+//! The ownership of a data directory: `node.json`, and the lock that keeps a second process out.
 
 use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
@@ -18,12 +18,12 @@ use ringmaster_platform::host;
 use ringmaster_types::Generation;
 
 pub(crate) const IDENTITY: &str = "node.json";
-/// What a file server keeps in its data directory.
+/// The identity file in a file server's data directory.
 const FILE_SERVER_IDENTITY: &str = "server.json";
 const LOCK: &str = "LOCK";
 const ROLE: &str = "directory";
 const FORMAT: u32 = 1;
-/// Written only once there is a [`Lineage`], so that an upgrade can be rolled back until the first recovery.
+/// Written only once there is a [`RecoveryLineage`], so that an upgrade can be rolled back until the first recovery.
 const FORMAT_WITH_LINEAGE: u32 = 2;
 
 /// A directory node's data directory, locked for this process.
@@ -33,7 +33,7 @@ pub(crate) struct DataDir {
     _lock: File,
 }
 
-/// What this node is part of, and the place where that is written down.
+/// This node's identity, and the data directory that stores it.
 pub(crate) struct OwnIdentity {
     identity: Mutex<Identity>,
     /// Shared with the transport, which puts it in every call.
@@ -42,7 +42,7 @@ pub(crate) struct OwnIdentity {
 }
 
 impl OwnIdentity {
-    /// Tells the transport of the cluster, where there is one.
+    /// Also passes the cluster id and generation to the transport.
     pub(crate) fn new(identity: Identity, cluster: KnownCluster, home: DataDir) -> Self {
         cluster.set(identity.cluster.as_ref().map(|formed| formed.id), identity.lineage.generation);
         Self { identity: Mutex::new(identity), cluster, home }
@@ -60,11 +60,10 @@ impl OwnIdentity {
         self.identity.lock().clone()
     }
 
-    /// Changes what this node is part of, and writes it down before anybody hears of it. One change at a time: each is
-    /// made from what the one before has left.
+    /// Updates the identity, and stores it before it becomes visible. Changes are serialized.
     ///
     /// # Errors
-    /// Those of `change`, and one sentence when the disk fails.
+    /// When `change` or the disk fails.
     pub(crate) fn change(&self, change: impl FnOnce(&Identity) -> Result<Identity, String>) -> Result<(), String> {
         let mut current = self.identity.lock();
         let next = change(&current)?;
@@ -77,35 +76,35 @@ impl OwnIdentity {
         Ok(())
     }
 
-    /// The directory of all that this node has, for people.
+    /// The path of the data directory.
     pub(crate) fn path(&self) -> &Path {
         self.home.path()
     }
 
-    /// What there is of its disk. Nothing where it cannot be measured.
+    /// The total and free space of the disk, or `None` if it cannot be measured.
     pub(crate) fn space(&self) -> Option<Space> {
         fs::space(self.path()).ok()
     }
 }
 
-/// What `node.json` says.
+/// The content of `node.json`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub node_id: NodeId,
     pub cluster_name: String,
-    /// Nothing until the cluster has formed.
+    /// `None` until the cluster has formed.
     pub cluster: Option<Formed>,
-    /// The cluster has let this node go. It does not take part again.
+    /// This node was permanently removed from the cluster.
     pub removed: bool,
     /// The newest schema that this node has promised to understand. Older programs refuse the directory from then on.
     pub promised: Schema,
-    /// What others know that it has acknowledged, and it had not when it was told: its disk went back in time.
+    /// A position that this node had acknowledged, according to a peer, but no longer had: its disk was rolled back.
     pub owed: Option<Acknowledged>,
     pub lineage: Lineage,
 }
 
 impl Identity {
-    /// What a node says that its cluster has let go.
+    /// The message with which a removed node stops.
     pub(crate) fn farewell(&self) -> String {
         let (id, name) = (self.node_id, &self.cluster_name);
         format!(
@@ -147,7 +146,7 @@ const fn first_schema() -> u64 {
     Schema::FIRST.0
 }
 
-/// A member as it is written, also on the wire.
+/// A member as encoded in `node.json` and on the wire.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MemberFile {
     pub id: u64,
@@ -168,7 +167,7 @@ impl From<MemberFile> for Member {
 }
 
 impl DataDir {
-    /// Makes the directory if need be, and keeps other processes out of it.
+    /// Creates the directory if necessary, and locks it.
     ///
     /// # Errors
     /// When another process has it, or it belongs to a file server.
@@ -293,8 +292,7 @@ impl DataDir {
     }
 
     fn first_identity(&self, node_id: NodeId, cluster_name: &str) -> anyhow::Result<Identity> {
-        // With data but without an identity, part of the directory is gone; an identity made now could be the wrong
-        // one.
+        // Data without an identity means that files are lost. A newly created identity could be the wrong one.
         for name in files::list_names(&self.path)? {
             if name == "raft" || name == "state" {
                 bail!(

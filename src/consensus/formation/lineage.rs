@@ -1,4 +1,4 @@
-//! What a node has stored about recoveries of its cluster.
+//! A node's record of its cluster's recoveries.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ pub(crate) const STAGING: &str = "recovery.tmp";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Lineage {
     pub generation: Generation,
-    /// The newer or rival generation that this node has met. It no longer starts.
+    /// The newer or rival generation that this node has seen. If set, the node refuses to start.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superseded_by: Option<Generation>,
     /// A recovery is committed, and has yet to move its log and state into place.

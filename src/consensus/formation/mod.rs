@@ -1,13 +1,13 @@
 //! Cluster formation: how nodes with empty disks become a cluster, exactly once.
 //!
-//! The first member (the one with the lowest id) waits until every other listed member says that its disk is empty too.
-//! Then it makes the cluster's id, writes it down, tells it to each of the others, who write it down before they
-//! answer, and only then gives Raft its first entry. So:
-//! - nobody votes before everybody knows the cluster, and no majority can form twice;
-//! - a crash anywhere leaves either empty disks, which start over, or an id on the first member's disk, which goes on
-//!   with it;
-//! - a member whose disk is empty while others are past that point had a disk and lost it. It must not vote again under
-//!   its id: it may have acknowledged what it does not have any more. It refuses.
+//! The first member (the one with the lowest id) waits until all other listed members report empty disks. It then
+//! generates and stores the cluster id, and sends it to the others, which store it before they respond. Only then does
+//! it initialize Raft. As a result:
+//! - no node votes before all nodes know the cluster, so no second quorum can form;
+//! - a crash leaves either empty disks, and formation starts over, or an id on the first member's disk, and formation
+//!   resumes;
+//! - a member with an empty disk in a formed cluster has lost its disk. It refuses to run under its old id, because it
+//!   may have lost acknowledged data.
 
 mod identity;
 mod lineage;
@@ -29,7 +29,7 @@ use ringmaster_types::Generation;
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const PAUSE: Duration = Duration::from_millis(200);
 
-/// What a node says of itself to one that asks.
+/// A node's description of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Hello {
     pub node: u64,
@@ -37,16 +37,16 @@ pub(crate) struct Hello {
     pub cluster_id: Option<String>,
     /// Ids of the configured first members, in order. Empty on a node that joins.
     pub listed: Vec<u64>,
-    /// Raft has begun here: the cluster is past its forming.
+    /// Raft has been initialized on this node, so the cluster has formed.
     pub begun: bool,
     /// Ids of the members that this node knows of, once Raft has begun.
     pub members: Vec<u64>,
-    /// The newest schema that it knows.
+    /// The newest schema that the node supports.
     pub supports: u64,
-    /// Drawn at the start of its process. An older version does not say.
+    /// A random id of the node's process. Older releases omit it.
     #[serde(default)]
     pub process: Option<u64>,
-    /// Where its configuration says that users and peers reach it. An older version does not say.
+    /// The node's configured addresses for users and for peers. Older releases omit them.
     #[serde(default)]
     pub url: Option<String>,
     #[serde(default)]
@@ -55,7 +55,7 @@ pub(crate) struct Hello {
     pub generation: Generation,
 }
 
-/// The first member's word to another one.
+/// Tells a node which cluster it belongs to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Form {
     pub cluster_id: String,
@@ -67,7 +67,7 @@ pub(crate) struct Form {
     pub generation: Generation,
 }
 
-/// What a node knows while it is not part of a cluster.
+/// The settings and connections that a node needs to form a cluster.
 pub(crate) struct Forming {
     pub node_id: NodeId,
     pub cluster_name: String,
@@ -75,17 +75,17 @@ pub(crate) struct Forming {
     pub peers: Arc<dyn Peers>,
 }
 
-/// What the other members said.
+/// The result of asking the other members for their state.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Survey {
     /// All members are reachable and empty, and this is the newest schema that all of them know.
     AllEmpty(Schema),
-    /// Somebody is missing, or is not as far. The text is for people.
+    /// A member is unreachable or not ready. The text is for the operator.
     Wait(String),
 }
 
 impl Forming {
-    /// Whether this node is the one that makes the cluster.
+    /// Whether this node is the one that creates the cluster.
     pub(crate) fn is_first(&self) -> bool {
         self.members.iter().map(|member| member.id).min() == Some(self.node_id)
     }
@@ -98,10 +98,10 @@ impl Forming {
         listed(&self.members)
     }
 
-    /// Asks the other members how far they are.
+    /// Asks the other members for their state.
     ///
     /// # Errors
-    /// When this node must not take part, for good. The message says what to do.
+    /// When this node must never participate. The message says what to do.
     pub(crate) async fn ask_all(&self) -> anyhow::Result<Survey> {
         let calls = self.others().map(|member| async move { (member, self.ask(member).await) });
         let mut missing = Vec::new();
@@ -126,7 +126,7 @@ impl Forming {
         decode(&body).map_err(CallError::Broken)
     }
 
-    /// Nothing when the member is ready to form a cluster with this node, else what to wait for.
+    /// Returns `None` if the member is ready to form a cluster with this node, otherwise the reason to wait.
     fn judge(&self, member: &Member, hello: &Hello) -> anyhow::Result<Option<String>> {
         let NodeId(own) = self.node_id;
         if hello.cluster_name != self.cluster_name {
@@ -197,7 +197,7 @@ pub(crate) fn listed(members: &[Member]) -> Vec<u64> {
     ids
 }
 
-/// What a node does with a `form` call.
+/// Returns the node's identity after a `Form` call.
 ///
 /// # Errors
 /// One sentence for the caller, when this node belongs to another cluster.
@@ -223,7 +223,7 @@ pub(crate) fn accept(identity: &Identity, form: Form) -> Result<Identity, String
 /// The identity of a node that has promised to understand a schema.
 ///
 /// # Errors
-/// One sentence for the caller, when it does not know the schema.
+/// When this release does not support the schema.
 pub(crate) fn promise(identity: &Identity, schema: Schema) -> Result<Identity, String> {
     if schema > Schema::NEWEST {
         return Err(format!(

@@ -1,9 +1,9 @@
-//! Members that move: a node has its addresses from its configuration, and the cluster knows it by what is in the
-//! membership. Where the two differ, the node has moved, and tells whoever leads.
+//! Address changes. If a node's configured addresses differ from those in the membership, it reports them to the
+//! leader.
 //!
-//! The node proves who it is as with every call between nodes, by its certificate, and names the cluster's id; and the
-//! leader asks at the new address whether that node answers there and says the same of itself. So what the cluster knows
-//! is always what the node's own file says, and a node that was moved by mistake is moved back by its file.
+//! As in every call, the node presents its certificate and the cluster id. The leader then verifies that the node
+//! responds at the new address and advertises it. The membership thus always follows the node's configuration, and
+//! correcting that file undoes a mistake.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,11 +25,11 @@ use super::node::Node;
 use ringmaster_domain::NodeId;
 
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// How often the log says what a node without a leader waits for.
+/// How often a node without a leader logs the reason.
 const REMIND: Duration = Duration::from_secs(10);
 
 impl Node {
-    /// Has the cluster know this node at the addresses of its configuration. Called once a second.
+    /// Registers this node's configured addresses with the cluster if they have changed. Called once a second.
     pub(super) fn announce_address(self: &Arc<Self>, raft: &RaftNode) {
         let members = membership(raft);
         let own = PeerNode { url: self.settings.url.clone(), peer: self.settings.peer_url.clone() };
@@ -68,14 +68,14 @@ impl Node {
         });
     }
 
-    /// Takes up where the members are now.
+    /// Copies the members' addresses from the current membership.
     pub(super) fn learn_addresses(&self, raft: &RaftNode) {
         let members = membership(raft);
         self.addresses.set(members.nodes().map(|(id, node)| (NodeId(*id), node.peer.clone())).collect());
     }
 
-    /// Has whoever leads make a change. A node that has moved may not be reached by the leader, and so not know it:
-    /// everybody is asked.
+    /// Sends a change to the leader. Every member is tried, because the leader may be unable to reach a node that has
+    /// moved, which then knows no leader.
     async fn have_changed(self: &Arc<Self>, change: &MembershipChange, others: &[Target]) -> Result<(), String> {
         if self.submissions.leads() {
             return self.change_here(change.clone()).await.map(drop).map_err(|obstacle| obstacle.to_string());
@@ -94,7 +94,7 @@ impl Node {
         Err(why)
     }
 
-    /// What keeps the nodes from a leader, where too many of them do not answer.
+    /// Describes the unreachable voters, if they prevent an election.
     pub(super) fn missing_majority(&self, members: &[MemberStatus]) -> Option<String> {
         if !matches!(self.leaders.leader(), Leader::Lost(_)) {
             return None;
@@ -115,7 +115,7 @@ impl Node {
         })
     }
 
-    /// Says in the log what this node waits for, now and then.
+    /// Periodically logs why this node has no leader.
     pub(super) fn remind(&self, reminded: &mut Option<Instant>) {
         let status = self.compute_status();
         let slow_disks = status.slow_disks.map(|cause| format!("a leader, but {cause}"));
@@ -128,7 +128,7 @@ impl Node {
 }
 
 impl Task<'_> {
-    /// Has the cluster know a member at other addresses.
+    /// Changes a member's addresses in the membership.
     pub(super) async fn set_address(&self, id: u64, new: &PeerNode) -> Result<(), Obstacle> {
         let members = membership(self.raft);
         let Some(known) = members.get_node(&id) else {

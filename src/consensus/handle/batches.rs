@@ -1,10 +1,10 @@
-//! From proposals that wait to entries of the log: one entry holds a batch of them.
+//! Batches waiting proposals into log entries.
 //!
-//! Nobody waits for a timer. What comes while earlier entries are under way makes up the next one. So a lone proposal goes
-//! at once, and sixty pay for one entry: one append, one call to each follower, one write to the state.
+//! There is no batching timer: proposals that arrive while entries are in flight form the next entry. A single proposal
+//! is sent immediately, and sixty share one append, one call to each follower and one write to the state.
 //!
-//! One task does it, so the stamps in the log are in order. Every entry names the leadership that it was stamped under, so
-//! that openraft refuses one that was overtaken by an election rather than appending it with a stale stamp.
+//! A single task creates the entries, so their timestamps are in order. Each entry names the leadership under which it
+//! was stamped, so that after an election openraft refuses it instead of appending a stale timestamp.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -23,16 +23,16 @@ use super::submission::{ProposeOutcome, Submission};
 use ringmaster_domain::proposal::MAX_ROWS;
 use ringmaster_domain::{Fault, Overlay, Schema, Store, WallTime};
 
-/// For how long one entry without an answer keeps back the next. Several at once would hold less each, and all that an entry costs
-/// three nodes is paid for each. But what takes longer waits for a disk, and does nothing meanwhile.
+/// How long an entry in flight delays the next one. Overlapping entries are smaller, and each has a fixed cost on every
+/// node. An entry that takes longer than this is only waiting for a disk.
 const ALONE: Duration = Duration::from_millis(20);
-/// The most entries that have no answers yet. Where the majority is far away, they are spread over a round trip.
+/// Maximum number of entries in flight. If the quorum is distant, they are spread over a round trip.
 const UNDER_WAY: u32 = 4;
-/// Bounds of a batch beside `MAX_ROWS`. One proposal is always taken.
+/// Limits of a batch, in addition to `MAX_ROWS`. The first proposal is always accepted.
 const MAX_PROPOSALS: usize = 256;
 const MAX_BYTES: usize = MAX_PROPOSAL_BYTES;
 
-/// What becomes of a proposal that is in an entry.
+/// Sends a proposal's outcome to its proposer.
 type CommandResult = oneshot::Sender<ProposeOutcome>;
 
 /// Proposals that go into one entry.
@@ -83,7 +83,8 @@ impl Batch {
         kept
     }
 
-    /// Takes a proposal unless its caller has given up. From here on that one does not know its fate before it hears it.
+    /// Adds a proposal unless its proposer has given up. From here on, the proposer must treat a missing response as an
+    /// unknown outcome.
     fn take(&mut self, mut next: Submission) {
         let (answer, answered) = oneshot::channel();
         if next.taken.take().is_none_or(|taken| taken.send(answered).is_err()) {
@@ -97,14 +98,14 @@ impl Batch {
     }
 }
 
-/// Proposals in the order in which they came.
+/// Waiting proposals, in order of arrival.
 struct Waiting {
     queue: mpsc::Receiver<Submission>,
     first: Option<Submission>,
 }
 
 impl Waiting {
-    /// Returns when there is one. False when there never will be.
+    /// Waits for a proposal. Returns false if the queue is closed.
     async fn arrives(&mut self) -> bool {
         if self.first.is_none() {
             self.first = self.queue.recv().await;
@@ -116,7 +117,7 @@ impl Waiting {
         self.first.take().or_else(|| self.queue.try_recv().ok())
     }
 
-    /// As many as there are and one entry holds.
+    /// Takes as many waiting proposals as fit into one entry.
     fn take_batch(&mut self) -> Batch {
         let mut batch = Batch::default();
         while let Some(next) = self.next() {
@@ -129,13 +130,13 @@ impl Waiting {
         batch
     }
 
-    /// Has all that are there know that they are not taken.
+    /// Drops all waiting proposals, which tells their proposers that they are not in the log.
     fn refuse(&mut self) {
         while self.next().is_some() {}
     }
 }
 
-/// Who holds one has an entry under way.
+/// Limits the entries in flight; each holds one permit.
 struct Places {
     first: Arc<Semaphore>,
     others: Arc<Semaphore>,
@@ -146,7 +147,7 @@ impl Places {
         Self { first: Arc::new(Semaphore::new(1)), others: Arc::new(Semaphore::new(UNDER_WAY as usize - 1)) }
     }
 
-    /// Waits for one. It ends where nobody waits for it any more. With `is_serial`, entries do not overlap.
+    /// Waits for a permit; dropping the future cancels the wait. With `is_serial`, entries do not overlap.
     async fn take(&self, distance: Option<Duration>, is_serial: bool) -> Option<OwnedSemaphorePermit> {
         let alone = distance.map_or(ALONE, |round_trip| round_trip / UNDER_WAY);
         let first = Arc::clone(&self.first).acquire_owned();
@@ -165,7 +166,7 @@ impl Places {
 /// Stamps and submits for as long as the node runs.
 pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Receiver<Submission>) {
     let mut waiting = Waiting { queue, first: None };
-    // What an earlier leadership has under way may have no answer for long.
+    // Each leadership has its own permits, because entries of an earlier one may stay in flight for a long time.
     let mut places: Option<(LeaderId, Places)> = None;
     while waiting.arrives().await {
         let current = node.submissions.leadership();
@@ -209,21 +210,21 @@ pub(super) async fn submit_all(node: Arc<Node>, raft: RaftNode, queue: mpsc::Rec
             tell(answers, written);
             drop(place);
         });
-        // Where Raft has ended, the answers went with it.
+        // If Raft has stopped, the responders were dropped, which notifies the proposers.
         drop(raft.write(Blob::from(entry)).with_leader(leader).responder(responder).await);
     }
 }
 
-/// Tells each caller what became of the entry that its proposal is in.
+/// Sends the outcome of an entry to each of its proposers.
 fn tell(answers: Vec<CommandResult>, written: ClientWriteResult<TypeConfig>) {
     match written {
         Ok(response) => {
             for (answer, told) in answers.into_iter().zip(response.data) {
-                // Whoever gave up is gone.
+                // The proposer may have given up.
                 drop(answer.send(ProposeOutcome::Answer(told.0)));
             }
         }
-        // Before it was appended.
+        // This error occurs before the entry is appended.
         Err(ClientWriteError::ForwardToLeader(_)) => {
             tell_all(answers, &ProposeOutcome::NotLeader("leadership has changed".into()));
         }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::super::membership::{Attempt, MembershipChange, MembershipProgress, Obstacle, Stage};
 
-/// For so long a result waits for those who were cut off while they asked.
+/// How long a result is retained for a caller whose request was interrupted.
 const COLLECTED: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
@@ -17,7 +17,7 @@ pub(crate) enum ChangeState {
     Ended(Attempt, Instant),
 }
 
-/// A change that runs here, or that ended and was not asked about since.
+/// A change that is running on this node, or whose result has not been fetched yet.
 struct RunningChange {
     change: MembershipChange,
     state: watch::Receiver<ChangeState>,
@@ -29,27 +29,27 @@ impl RunningChange {
     }
 }
 
-/// The place for the one change.
+/// Holds at most one membership change.
 #[derive(Default)]
 pub(crate) struct MembershipChanges(Mutex<Option<RunningChange>>);
 
 impl MembershipChanges {
-    /// Whether one runs at the moment.
     pub(crate) fn is_running(&self) -> bool {
         self.slot().as_ref().is_some_and(RunningChange::runs)
     }
 
-    /// How far the change is, and, where it does not run yet, the way to say so for the task that is to run it.
+    /// Returns a receiver for the change's state. For a new change, also returns the sender for the task that must run
+    /// it.
     ///
     /// # Errors
-    /// When another one runs.
+    /// When another change is running.
     pub(crate) fn begin(
         &self,
         change: &MembershipChange,
     ) -> Result<(watch::Receiver<ChangeState>, Option<watch::Sender<ChangeState>>), Obstacle> {
         let mut slot = self.slot();
         if let Some(running) = slot.as_ref() {
-            // What came of it is for those who asked and were cut off, and not for whoever asks for the same much later.
+            // A stored result is for a retry, not for an identical request made much later.
             let fresh = match *running.state.borrow() {
                 ChangeState::Runs(_) => true,
                 ChangeState::Ended(_, at) => {
@@ -80,7 +80,7 @@ impl MembershipChanges {
         Ok((state, Some(told)))
     }
 
-    /// What came of a change was told to somebody: the next request tries again.
+    /// Forgets a change whose result was delivered, so that the next request starts it again.
     pub(crate) fn collect(&self, state: &watch::Receiver<ChangeState>) {
         self.slot().take_if(|running| running.state.same_channel(state));
     }

@@ -9,7 +9,7 @@ use super::verdicts::Verdicts;
 /// A process that needs more rebuilds has a lasting fault, and would fill its disk with the states that it moves aside.
 pub(super) const MOST_REBUILDS: u32 = 3;
 
-/// What a node remembers about the comparison of replicas and the rebuilding of its state.
+/// The state of the replica comparison, and of rebuilding this node's replica.
 #[derive(Debug, Default)]
 pub(crate) struct Comparison {
     /// The generation of the state that `verdicts` and `rebuild` are about.
@@ -33,7 +33,7 @@ pub(crate) struct Comparison {
 }
 
 impl Comparison {
-    /// Logs a disagreement, and has safe mode entered for it.
+    /// Logs a disagreement and requests safe mode.
     pub(super) fn raise(&mut self, detail: String) {
         tracing::error!("{detail}. Safe mode stops all deletions: see `ringmaster safe-mode status`");
         self.disagreements += 1;
@@ -46,9 +46,9 @@ impl Comparison {
 pub(crate) struct Rebuild {
     /// When the state was found to be corrupt.
     pub corrupt_since: Option<Instant>,
-    /// The nodes that may send it.
+    /// The nodes that may send the snapshot.
     pub sources: BTreeSet<u64>,
-    /// The one that is asked.
+    /// The node from which the snapshot is currently requested.
     pub source: Option<u64>,
     /// When the transfer last advanced, and the receiver's byte count then.
     pub progress: Option<(Instant, u64)>,

@@ -1,4 +1,4 @@
-//! Keeps a checksum error on the node that has it.
+//! Prevents a checksum error from spreading to other nodes.
 //!
 //! Both sides of a transfer verify the snapshot. A corrupt node sends none, and asks a sound member for one
 //! (`rebuild.rs`). Without such a member it turns safe mode on and keeps serving the rows that it can read.

@@ -1,15 +1,13 @@
-//! How much room the disks of the directory nodes have, and what is done before there is none.
+//! Keeps the disks of the directory nodes from filling up.
 //!
-//! All nodes store the same, so their disks fill together, and RocksDB ends a node whose disk is full: without a floor
-//! all of them end within minutes, and no deletion helps any more. Below the floor the leader takes what frees room and
-//! refuses the rest before it is in the log.
+//! All nodes store the same data, so their disks fill together, and a full disk stops a node. Without a reserve they
+//! would all stop within minutes, and nothing could be deleted. Below the reserve, the leader accepts only commands
+//! that free space, and refuses others before they enter the log.
 //!
-//! **It goes by a majority.** One node with a small disk is no reason to refuse anybody: when it ends, the others go on.
-//! What must not happen is that no majority is left. So the leader refuses while fewer than a majority of the voters
-//! answer and have room; a node that is down has none to offer. The leader's own disk counts as one of them.
+//! **A quorum decides.** One node with a small disk is no reason to refuse writes, because the others continue without
+//! it. The leader refuses while fewer than a quorum of the voters, itself included, are reachable and have free space.
 //!
-//! There is no file to be deleted in need: what is kept free by the floor is that file, and nobody has to log in to the
-//! machines to make use of it.
+//! The reserve replaces a ballast file, and can be used without logging in to the machines.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -17,15 +15,15 @@ use super::super::hooks::RarePath;
 use super::super::status::{MemberStatus, Room};
 use super::node::Node;
 
-/// The floor is this part of the disk, within these bounds. On large disks a part would be more than what a state takes
-/// in weeks.
+/// The default reserve is the disk's size divided by this, within the bounds below. On a large disk, the fraction would
+/// exceed weeks of growth.
 const PART: u64 = 20;
 const LEAST: u64 = 1 << 30;
 const MOST: u64 = 16 << 30;
-/// So many floors are left when it is said for the first time.
+/// The first warning is logged when the free space falls below this multiple of the reserve.
 const EARLY: u64 = 2;
 
-/// Bytes of a disk that are not to be used, where nobody named a number.
+/// The bytes to keep free on a disk of this size, if no reserve is configured.
 fn floor_of(disk: u64) -> u64 {
     (disk / PART).clamp(LEAST, MOST)
 }
@@ -41,17 +39,17 @@ fn room(free: u64, floor: u64) -> Room {
 }
 
 impl Node {
-    /// Of this node's disk, as last measured.
+    /// The level of free space on this node's disk, as last measured.
     pub(super) fn room(&self) -> Room {
         room(self.board.disk_free.load(Ordering::Relaxed), self.board.disk_floor.load(Ordering::Relaxed))
     }
 
-    /// Whether only what frees room is taken.
+    /// Whether only commands that free space are accepted.
     pub(super) fn is_full(&self) -> bool {
         self.board.full.load(Ordering::Relaxed)
     }
 
-    /// For people: whose disks are below their floors.
+    /// Lists the nodes whose disks are below their reserve, for messages.
     pub(super) fn which_are_full(&self) -> String {
         let status = self.board.status.borrow();
         let full = status.members.iter().filter(|member| member.room == Room::Full);
@@ -59,7 +57,7 @@ impl Node {
     }
 }
 
-/// Measures this node's disk. What cannot be measured stays as it was.
+/// Measures this node's disk. On failure, the previous values remain.
 pub(super) fn measure(node: &Node) {
     if let Some(space) = node.identity.space() {
         let floor = node.settings.tuning.disk_reserve.unwrap_or_else(|| floor_of(space.total));
@@ -68,7 +66,7 @@ pub(super) fn measure(node: &Node) {
     }
 }
 
-/// Looks whether only what frees room is taken, and says so when that changes.
+/// Decides whether only commands that free space are accepted, and logs a change.
 pub(super) fn judge(node: &Node) {
     let members = node.compute_status().members;
     let full = is_full(&members);
@@ -93,7 +91,7 @@ pub(super) fn judge(node: &Node) {
     }
 }
 
-/// Says so in the log when the room of this node's disk is another than `before`.
+/// Returns this node's level of free space, and logs it if it differs from `before`.
 pub(super) fn tell(node: &Node, before: Room) -> Room {
     let now = node.room();
     let mebibytes = |bytes: &AtomicU64| bytes.load(Ordering::Relaxed) >> 20;
@@ -114,11 +112,11 @@ pub(super) fn tell(node: &Node, before: Room) -> Room {
     now
 }
 
-/// Whether only what frees room is to be taken.
+/// Whether a voter is full, and the reachable voters with free space are no quorum.
 pub(super) fn is_full(members: &[MemberStatus]) -> bool {
     let voters = || members.iter().filter(|member| member.voter);
     let has_room = |member: &&MemberStatus| {
-        // A leader that was just elected has not heard of the others yet.
+        // A new leader has no reports from the other nodes yet.
         member.room != Room::Full && (member.reachable || member.silent.is_none())
     };
     let full = voters().any(|member| member.room == Room::Full);
@@ -163,7 +161,7 @@ mod tests {
         let (here, gone, unheard) = (Some(0), Some(60), None);
         let full = |rooms: [(Room, Option<u64>); 3]| {
             let voters = rooms.into_iter().zip(1..).map(|((room, silent), id)| member(id, room, silent));
-            // A learner's disk says nothing.
+            // A learner's disk does not count.
             is_full(&voters.chain([member(4, Room::Full, here)]).collect::<Vec<_>>())
         };
         assert!(!full([(Room::Ample, here), (Room::Low, here), (Room::Low, here)]));

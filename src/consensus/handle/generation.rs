@@ -15,7 +15,7 @@ use super::node::Node;
 use ringmaster_domain::NodeId;
 use ringmaster_types::{Generation, Relation};
 
-/// Between two rounds. Until the next one, file servers already refuse an outdated node.
+/// The interval between polls. In the meantime, file servers already refuse an outdated node.
 const INTERVAL: Duration = Duration::from_secs(3);
 
 impl Handle {
@@ -84,7 +84,7 @@ pub(super) async fn ask_peers(node: &Arc<Node>) {
     futures_util::future::join_all(questions.collect::<Vec<_>>()).await;
 }
 
-/// Repeats [`ask_peers`] until the node stops.
+/// Repeats [`poll_peers`] until the node stops.
 pub(super) async fn watch(node: Arc<Node>) {
     while node.unless_stopped(tokio::time::sleep(INTERVAL)).await.is_ok() {
         ask_peers(&node).await;

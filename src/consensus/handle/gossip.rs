@@ -1,4 +1,4 @@
-//! What nodes tell one another about themselves once a second, so that each can answer for all.
+//! The status exchange: nodes poll one another once a second, so that each can report the status of all.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,10 +24,10 @@ use ringmaster_domain::NodeId;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_millis(900);
-/// A node that lacks more than this of what is committed says that it is not ready: its reads would wait too long.
-/// Eyeballed: about a second of applying.
+/// A node with more unapplied committed entries reports that it is not ready, because reads would wait too long. This
+/// is an estimated second of applying.
 const MAX_LAG: u64 = 10_000;
-/// A snapshot that stopped arriving is thrown away after this. Its sender tries again within seconds, if at all.
+/// A stalled incoming snapshot is discarded after this time. A sender that retries does so within seconds.
 const STALE_TRANSFER: Duration = Duration::from_secs(60);
 
 impl Node {
@@ -71,7 +71,7 @@ impl Node {
         let caught_up = metrics.as_ref().is_some_and(|metrics| {
             metrics.local_committed.is_some() && metrics.last_applied >= metrics.local_committed
         });
-        // Once and for all: under load there is always a batch that is committed and not applied yet.
+        // The flag stays set, because under load some committed batch is always unapplied.
         let recovered = self.board.recovered.fetch_or(caught_up, Ordering::Relaxed) || caught_up;
         let lag = lag(own.committed_index, own.applied_index);
         let doubts = metrics.as_ref().is_some_and(|metrics| self.leaders.doubts_its_majority(metrics));
@@ -153,7 +153,7 @@ impl Node {
     pub(crate) fn publish_status(&self) {
         let mut next = self.compute_status();
         for member in &mut next.members {
-            // They would change all the time. Whoever wants them looks at the status itself.
+            // These fields change constantly and would wake all subscribers. `compute_status` provides them.
             member.silent = None;
             member.sync = None;
         }
@@ -212,7 +212,7 @@ fn lag(committed: Option<u64>, applied: Option<u64>) -> u64 {
     committed.map_or(0, |index| index + 1).saturating_sub(applied.map_or(0, |index| index + 1))
 }
 
-/// Asks the other members, and keeps this node's status up to date, at once when its role or leader changes.
+/// Polls the other members and publishes this node's status, immediately when its role or leader changes.
 pub(super) async fn run(node: Arc<Node>, raft: RaftNode, mut server: ServerMetricsReceiver) {
     let every = |period| {
         let mut interval = tokio::time::interval(period);
@@ -228,7 +228,7 @@ pub(super) async fn run(node: Arc<Node>, raft: RaftNode, mut server: ServerMetri
     };
     loop {
         let (leader, leadership) = (node.leaders.verdict().get(), node.submissions.leadership());
-        // None of them comes so often that it could keep the others from their turn.
+        // No branch is ready often enough to starve the others.
         tokio::select! {
             biased;
             changed = server.changed() => if changed.is_err() {
@@ -244,7 +244,7 @@ pub(super) async fn run(node: Arc<Node>, raft: RaftNode, mut server: ServerMetri
             _ = questions.tick() => upkeep.once_a_second(&node, &raft).await,
             _ = looks.tick() => {
                 if let Some(leader) = node.leaders.doubtful(&raft) {
-                    // It knows sooner than we can whether it is cut off, and also when it is back.
+                    // The leader knows sooner than this node when it loses or regains its quorum.
                     ask(&node, leader);
                 }
                 continue;
@@ -255,13 +255,13 @@ pub(super) async fn run(node: Arc<Node>, raft: RaftNode, mut server: ServerMetri
     }
 }
 
-/// What is looked after once a second.
+/// The state of the jobs that run once a second.
 struct Maintenance {
     since_snapshot: SinceSnapshot,
     step_down: StepDown,
-    /// What was last said of the disk.
+    /// The level of free space that was last logged.
     disk: Room,
-    /// When the log last said what this node waits for.
+    /// When this node last logged why it has no leader.
     reminded: Option<tokio::time::Instant>,
 }
 
@@ -283,7 +283,7 @@ impl Maintenance {
         let forgetful = Arc::clone(node);
         node.environment.tasks.spawn(async move {
             let storage = Arc::clone(&forgetful);
-            // It may wait for a piece that is just being synced, and delete files.
+            // This blocks: it may wait for a chunk to be synced, and delete files.
             let forget = move || {
                 let state = &storage.storage.state;
                 // A damaged state needs a snapshot of entries that it has applied.
@@ -292,25 +292,25 @@ impl Maintenance {
                     .receiver
                     .forget(STALE_TRANSFER, state.applied().index.filter(|_| !state.db().needs_rebuild()));
             };
-            // The node has ended where it does not run.
+            // This fails only if the node has stopped.
             let _ = forgetful.environment.tasks.blocking(forget).await;
         });
         if let Some(of) = node.storage.recollections.unwritten() {
-            // Its failure ends the node.
+            // A failed write stops the node.
             drop(node.storage.log.write_recollections(&of));
         }
         let grown =
             Grown { bytes: node.storage.log.appended_bytes(), proposals: node.storage.commits.load(Ordering::Relaxed) };
         let newest = raft.metrics().borrow_watched().snapshot;
         if self.since_snapshot.is_due(newest, grown, &node.settings.tuning) {
-            // Its failure is that of the whole node, and seen below.
+            // This fails only if Raft has stopped, which `check_health` detects.
             drop(raft.trigger().snapshot().await);
         }
         self.purge(node, raft, newest).await;
         watch_health(node, raft);
     }
 
-    /// Purges what of the log is covered by the last snapshot and is not to be kept any longer.
+    /// Purges the log entries that the last snapshot covers and that need not be retained.
     async fn purge(&self, node: &Node, raft: &RaftNode, snapshot: Option<LogId>) {
         if node.storage.state.db().needs_rebuild() {
             // The rebuild applies the entries after another node's snapshot again.
@@ -325,7 +325,7 @@ impl Maintenance {
         let upto = outlived.min(snapshot.map(|id| id.index));
         let upto = if self.disk == Room::Ample { upto.min(node.witnessed_index()) } else { upto };
         if let Some(upto) = upto.filter(|_| upto > node.storage.log.purged_index()) {
-            // As above.
+            // This fails only if Raft has stopped, which `check_health` detects.
             drop(raft.trigger().purge_log(upto).await);
         }
     }
@@ -339,7 +339,7 @@ pub(super) fn ask_all(node: &Arc<Node>) {
     }
 }
 
-/// Asks a member, on its own: a node that is gone must not hold up the news of the others.
+/// Requests a member's status in a separate task, so that an unreachable node does not delay the others.
 fn ask(node: &Arc<Node>, id: NodeId) {
     let node = Arc::clone(node);
     node.environment.tasks.clone().spawn(async move {
@@ -356,7 +356,7 @@ fn ask(node: &Arc<Node>, id: NodeId) {
             if let Some(point) = word.leads_up_to {
                 node.storage.recollections.note(id, point);
             }
-            // What is acknowledged is on the disk before, so what this node has now is no older than that word.
+            // Data is stored before it is acknowledged, so this node's position must be at least the reported one.
             if !node.compare(id, node.storage.held(), word.you_acknowledged).await {
                 return;
             }
@@ -368,12 +368,12 @@ fn ask(node: &Arc<Node>, id: NodeId) {
     });
 }
 
-/// Ends this node, now and at each start from now on.
+/// Stops this removed node, now and at every later start.
 async fn leave_for_good(node: &Arc<Node>) {
     let farewell = node.identity.get().farewell();
     let saver = Arc::clone(node);
     let save = move || saver.identity.change(|identity| Ok(Identity { removed: true, ..identity.clone() }));
-    // What cannot be written down is said again by the others after the next start.
+    // If the removal cannot be stored, the other nodes report it again after the next start.
     if let Ok(Err(error)) = node.environment.tasks.blocking(save).await {
         tracing::warn!(%error, "cannot record that this node was removed");
     }

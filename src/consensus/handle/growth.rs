@@ -1,19 +1,19 @@
-//! How much the log has grown since the last snapshot.
+//! Triggers a snapshot by the growth of the log.
 //!
-//! Openraft takes a snapshot after so many entries. Under load an entry holds many proposals, and some are large: then one is due
+//! openraft counts only entries. Under load an entry holds many proposals, some of them large, so a snapshot is due
 //! earlier.
 
 use super::super::options::Tuning;
 use super::super::types::LogId;
 
-/// What had been appended and applied, counted from the start of the process.
+/// The bytes appended and proposals applied since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Grown {
     pub(super) bytes: u64,
     pub(super) proposals: u64,
 }
 
-/// The last snapshot that was seen, and how much there was by then.
+/// The last snapshot seen, and the totals at that time.
 #[derive(Default)]
 pub(super) struct SinceSnapshot {
     newest: Option<LogId>,
@@ -21,7 +21,7 @@ pub(super) struct SinceSnapshot {
 }
 
 impl SinceSnapshot {
-    /// Whether a snapshot is to be taken now. `newest` is the last one that there is, whoever had it taken.
+    /// Whether a snapshot is due. `newest` is the latest snapshot, regardless of what triggered it.
     pub(super) fn is_due(&mut self, newest: Option<LogId>, now: Grown, tuning: &Tuning) -> bool {
         if newest != self.newest {
             *self = Self { newest, then: now };
@@ -51,7 +51,7 @@ mod tests {
         assert!(!is_due(None, 150, 10), "it is being taken");
         assert!(!is_due(at(7), 250, 10), "there it is");
         assert!(is_due(at(7), 251, 1010), "for the bytes");
-        // Openraft had one taken by its own count.
+        // openraft has triggered a snapshot by its entry count.
         assert!(!is_due(at(90), 360, 1020));
         assert!(!is_due(at(90), 459, 1020));
         assert!(is_due(at(90), 460, 1020));

@@ -1,4 +1,4 @@
-//! Which of the others have told this node what they remember of it. `rollback.rs` asks them.
+//! The progress of the rollback checks that `rollback.rs` performs.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use parking_lot::{Mutex, MutexGuard};
 use super::super::acknowledged::Acknowledged;
 use ringmaster_domain::NodeId;
 
-/// Who has told this node what it remembers of it.
+/// The members with which this node has completed its rollback check.
 #[derive(Debug)]
 pub(crate) struct Introductions {
-    /// What this node had when it began.
+    /// This node's stored position when it started.
     held: Acknowledged,
     done: Mutex<BTreeSet<NodeId>>,
 }
@@ -20,7 +20,6 @@ impl Introductions {
         Self { held, done: Mutex::new(BTreeSet::new()) }
     }
 
-    /// What this node had when it began.
     pub(super) const fn held(&self) -> Acknowledged {
         self.held
     }

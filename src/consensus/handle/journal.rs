@@ -1,7 +1,6 @@
-//! What happens to the leadership: each change of it is one line in the log, with its reason, and one count.
+//! The state needed to log and count each change of leader once, with its reason.
 //!
-//! Every node keeps the journal of what it sees itself: that it begins to lead, that it leads no more and why, and who
-//! leads instead (`succession.rs`).
+//! Every node records the changes that it observes itself (`succession.rs`).
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
@@ -9,7 +8,7 @@ use tokio::time::Instant;
 use super::super::status::StepDownReason;
 use ringmaster_domain::NodeId;
 
-/// What was last seen, and the counts.
+/// The last observed leader, and counters of leader changes.
 #[derive(Debug, Default)]
 pub(crate) struct Journal(Mutex<Pages>);
 
@@ -17,14 +16,14 @@ pub(crate) struct Journal(Mutex<Pages>);
 pub(super) struct Pages {
     /// The leader that this node knows, and its term.
     pub leader: Option<(NodeId, u64)>,
-    /// The one before, and why it is none any more.
+    /// The previous leader, and why it lost leadership.
     pub former: Option<(NodeId, String)>,
-    /// Why this node is to hand over, and since when.
+    /// The reason and start time of a leadership transfer from this node.
     pub intent: Option<(StepDownReason, Instant)>,
     pub counts: LeaderCounts,
 }
 
-/// Since the start of the process.
+/// Counts of leader changes since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LeaderCounts {
     pub changes: u64,

@@ -1,14 +1,12 @@
-//! Who leads, as this node sees it.
+//! Tracks the leader as this node sees it.
 //!
-//! One task publishes it ([`LeaderView::keep`]). Everybody else looks at what is published, or waits until it changes;
-//! nobody wakes up to look. The verdict depends on time, too: a leader that is silent for too long is none. So the task
-//! finds out with each verdict the next moment at which it could change by itself, and sleeps until then or until there
-//! is news.
+//! One task publishes the status ([`LeaderTracker::run`]); other tasks read it or wait for a change, and never poll.
+//! The status also depends on time, because a silent leader counts as gone. The task therefore sleeps until the status
+//! expires or new information arrives.
 //!
-//! *The no-leader timeout.* An election is waited for: whoever waits hears of its end at once. A node that has known no
-//! leader for longer than an election takes is probably the one that is cut off, and its callers have other nodes to go
-//! to. So it tells them soon ([`Leader::Lost`]) instead of holding them until their deadlines. What it may have put in a
-//! log is told as unknown.
+//! *The no-leader timeout.* Callers wait during an election, and are woken when it ends. A node that has known no
+//! leader for longer than an election takes is probably partitioned, so it fails its callers early
+//! ([`LeaderStatus::Lost`]) and they can try other nodes. Proposals that may be in a log get an unknown outcome.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,8 +25,8 @@ use super::super::types::TypeConfig;
 use super::RaftNode;
 use ringmaster_domain::NodeId;
 
-/// For how long the leader must be seen as lost before anybody is told. A process that stood still for a second finds
-/// all news old when it goes on, and the new ones a moment later.
+/// How long the leader must appear lost before that is published. A process that was paused sees only stale heartbeats
+/// at first, and fresh ones a moment later.
 const MOMENT: Duration = Duration::from_millis(150);
 
 /// The leader that a node knows.
@@ -36,10 +34,10 @@ const MOMENT: Duration = Duration::from_millis(150);
 pub(crate) enum Leader {
     Here,
     There(Target),
-    /// With the reason, for people. It is worth waiting for one.
+    /// No leader is known, for the given reason. Waiting for one is worthwhile.
     Unknown(String),
-    /// There has been none for longer than an election takes, as far as this node can see. It may be this node that is
-    /// cut off: whoever waits here does better elsewhere.
+    /// No leader has been known for longer than an election takes. This node may be partitioned, so callers should try
+    /// another one.
     Lost(String),
 }
 
@@ -49,47 +47,47 @@ impl Leader {
     }
 }
 
-/// What this node knows about who leads.
+/// Computes and publishes the leader status.
 pub(crate) struct LeaderView {
     own: NodeId,
     heartbeat: Duration,
     election_max: Duration,
     verdict: Published<Leader>,
     heard: Mutex<Heard>,
-    /// What was heard may change the verdict.
+    /// Wakes the task when a report may change the status.
     news: Notify,
 }
 
-/// What came from other nodes.
+/// Information about the leader from other nodes.
 #[derive(Debug, Default)]
 struct Heard {
-    /// When a leader last spoke to this node.
+    /// When a leader last contacted this node.
     leader: Option<Instant>,
-    /// Which nodes said of themselves of late that they lead and hear no majority, and when.
+    /// The nodes that have reported leading without a quorum, and when.
     cut_off: BTreeMap<NodeId, Instant>,
-    /// What this node waits for before it takes part, for people.
+    /// The reason why this node does not participate yet, for the operator.
     waiting_for: Option<String>,
 }
 
-/// What a verdict is made from.
+/// The inputs from which the leader status is computed.
 #[derive(Clone, Debug, Default)]
 struct Seen {
     leader: Option<NodeId>,
-    /// Its address, where it is a member that this node knows.
+    /// The leader's address, if it is in this node's membership.
     address: Option<String>,
-    /// This node leads, by its own word.
+    /// Raft on this node is in the leader state.
     leads: bool,
-    /// It is the only one that votes.
+    /// The cluster has only one voter.
     alone: bool,
-    /// When it last heard a majority.
+    /// When a quorum last acknowledged this node as leader.
     majority: Option<Instant>,
-    /// When a leader last spoke to this node.
+    /// When a leader last contacted this node.
     heard: Option<Instant>,
-    /// When this leader last said that it hears no majority.
+    /// When the leader last reported that it has no quorum.
     cut_off: Option<Instant>,
 }
 
-/// A verdict, and when it may change without any news.
+/// A status, and the time at which it may change without new information.
 type Judged = (Leader, Option<Instant>);
 
 impl LeaderView {
@@ -104,13 +102,12 @@ impl LeaderView {
         }
     }
 
-    /// Who leads, as far as this node knows and has reason to believe: a leader that nobody hears is none, and neither
-    /// is one that hears nobody.
+    /// Returns the current status. A leader that is silent, or has no quorum, does not count as leader.
     pub(crate) fn leader(&self) -> Leader {
         (*self.verdict.get()).clone()
     }
 
-    /// Whoever waits for a change of it.
+    /// The published status, for waiting on changes.
     pub(crate) const fn verdict(&self) -> &Published<Leader> {
         &self.verdict
     }
@@ -124,12 +121,12 @@ impl LeaderView {
         }
     }
 
-    /// Returns once there is no sense in waiting here for a leader.
+    /// Returns once the leader counts as lost.
     pub(crate) async fn lost(&self) {
         self.verdict.wait_for(|leader| matches!(leader, Leader::Lost(_)).then_some(())).await;
     }
 
-    /// The end of a piece of work, or nothing once there is no sense in waiting for it on this node.
+    /// Runs `work`, or returns `None` once the leader counts as lost.
     pub(crate) async fn unless_lost<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {
             biased;
@@ -138,8 +135,8 @@ impl LeaderView {
         }
     }
 
-    /// The answer of a call to the leader, or nothing once it no longer counts as the leader: one that hangs must not
-    /// hold up what its successor could do.
+    /// Awaits a call to the leader, or returns `None` once `target` is no longer the leader. A hung leader must not
+    /// block requests that its successor could serve.
     pub(crate) async fn while_it_leads<T>(&self, target: &Target, call: impl Future<Output = T>) -> Option<T> {
         let other = |leader: &Leader| (!matches!(leader, Leader::There(now) if now == target)).then_some(());
         tokio::select! {
@@ -149,23 +146,23 @@ impl LeaderView {
         }
     }
 
-    /// How long a leader may be silent before it counts as gone. A little more than what the election waits for.
+    /// How long a leader may be silent before it counts as gone. This is longer than the election timeout.
     pub(crate) fn patience(&self) -> Duration {
         self.election_max * 2
     }
 
-    /// A leader has spoken to this node.
+    /// Records that a leader has contacted this node.
     pub(crate) fn hear_leader(&self) {
         let now = Instant::now();
         let before = self.heard().leader.replace(now);
-        // The task looks by itself before the silence counts, so only the end of a long one is news. Appends come by the
-        // thousand a second.
+        // Thousands of appends arrive per second. The task wakes by itself before the timeout, so notify it only after
+        // a long silence.
         if before.is_none_or(|before| now.saturating_duration_since(before) > self.patience() / 2) {
             self.news.notify_one();
         }
     }
 
-    /// Another node has said whether it leads without hearing a majority.
+    /// Records whether another node reports leading without a quorum.
     pub(crate) fn hear_of_majority(&self, from: NodeId, hears_none: bool) {
         let mut heard = self.heard();
         let known = if hears_none {
@@ -179,24 +176,24 @@ impl LeaderView {
         }
     }
 
-    /// What this node waits for before it takes part.
+    /// The reason why this node does not participate yet.
     pub(crate) fn waiting_for(&self) -> Option<String> {
         self.heard().waiting_for.clone()
     }
 
-    /// Says what this node waits for before it takes part. To be called until [`Self::keep`] is.
+    /// Sets the reason why this node does not participate yet. Call this only before [`Self::run`].
     pub(crate) fn set_waiting_for(&self, what: Option<String>) {
         self.heard().waiting_for.clone_from(&what);
         self.verdict.publish(Leader::Unknown(what.unwrap_or_else(|| "the cluster is forming".into())));
     }
 
-    /// This node leads, and has heard no majority for so long that it counts as cut off.
+    /// Whether this node leads, but has lacked a quorum long enough to count as partitioned.
     pub(crate) fn leads_without_majority(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
         self.has_heard_no_majority_for(self.patience(), metrics)
     }
 
-    /// It leads, and has heard no majority for as long as the others wait before they elect another leader. Too early to
-    /// give up what waits here, since it may be a stall, and time to send clients elsewhere.
+    /// Whether this node leads, but has lacked a quorum for an election timeout. New clients should go elsewhere, but
+    /// waiting requests are kept, because this may be only a stall.
     pub(crate) fn doubts_its_majority(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
         self.has_heard_no_majority_for(self.election_max, metrics)
     }
@@ -207,7 +204,7 @@ impl LeaderView {
         leads && !alone && metrics.last_quorum_acked.is_some_and(|at| at.elapsed() > span)
     }
 
-    /// Another node that leads by its own word and by ours, but was silent for a while or hears no majority.
+    /// Returns the leader if it is another node that has been silent for a while or has reported no quorum.
     pub(crate) fn doubtful(&self, raft: &RaftNode) -> Option<NodeId> {
         let seen = self.see(raft);
         let long_ago = |at: Instant| at.elapsed() > self.heartbeat * 3;
@@ -216,12 +213,12 @@ impl LeaderView {
         seen.leader.filter(|leader| *leader != self.own && doubtful)
     }
 
-    /// Publishes who leads, for as long as Raft runs.
+    /// Publishes the leader status for as long as Raft runs.
     pub(crate) async fn keep(&self, raft: &RaftNode, mut server: ServerMetricsReceiver) {
         let mut data = raft.data_metrics();
         let mut verdicts = Verdicts::new(Instant::now());
         loop {
-            // Taken note of before they are looked at. openraft publishes `data` first.
+            // Mark both as seen before reading them. openraft publishes `data` first.
             drop((data.borrow_and_update(), server.borrow_and_update()));
             let seen = self.see(raft);
             let (leader, until) = verdicts.next(self.judge(&seen, Instant::now()), self.patience(), Instant::now());
@@ -234,7 +231,8 @@ impl LeaderView {
                     return;
                 },
                 () = self.news.notified() => {}
-                // Each entry is news of this kind, and of interest only here. Its end is that of the other.
+                // `data` changes with every entry, so watch it only while waiting for a quorum. It closes together with
+                // `server`.
                 _ = data.changed(), if waits_for_majority => {}
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
             }
@@ -270,7 +268,7 @@ impl LeaderView {
             return match seen.majority.map(|at| at + patience) {
                 _ if !seen.leads => unknown("an election is in progress"),
                 _ if seen.alone => (Leader::Here, None),
-                // Elected, and not confirmed yet.
+                // This node was elected, but no quorum has acknowledged it yet.
                 None => unknown(reason),
                 Some(until) if until > now => (Leader::Here, Some(until)),
                 Some(_) => (Leader::Lost(reason.into()), None),
@@ -294,9 +292,9 @@ impl LeaderView {
     }
 }
 
-/// The verdicts one after the other: for how long there has been no leader, and for how long it has been lost.
+/// Tracks how long the leader has been unknown or lost, to decide when to publish its loss.
 struct Verdicts {
-    /// When a leader was last known, or began to be looked for.
+    /// When a leader was last known, or when tracking started.
     known: Instant,
     was_known: bool,
     lost: Option<Instant>,
@@ -307,7 +305,7 @@ impl Verdicts {
         Self { known: now, was_known: false, lost: None }
     }
 
-    /// What is published of a verdict.
+    /// Returns the status to publish for an evaluated status.
     fn next(&mut self, (leader, until): Judged, patience: Duration, now: Instant) -> Judged {
         let earlier = |other: Instant| Some(until.map_or(other, |until| until.min(other)));
         let is_known = leader.is_known();
@@ -315,7 +313,7 @@ impl Verdicts {
             self.known = now;
         }
         self.was_known = is_known;
-        // Longer than the elections of a cluster that has its majority, also where the first few come to nothing.
+        // Long enough for a cluster with a quorum to elect a leader, even if the first few elections fail.
         let given_up = self.known + patience * 3 / 2;
         let reason = match leader {
             Leader::Lost(reason) => reason,
@@ -342,7 +340,7 @@ mod tests {
         Duration::from_millis(ms)
     }
 
-    /// Patience is a second with the default tuning.
+    /// The timeout is one second with the default tuning.
     fn view() -> LeaderView {
         LeaderView::new(NodeId(1), &Tuning::default())
     }
@@ -390,7 +388,7 @@ mod tests {
         assert!(matches!(verdict, Leader::Unknown(_)), "not told yet");
         assert_eq!(until, Some(gone + ms(1650)));
         assert!(matches!(next(&Seen::default(), gone + ms(1650)), (Leader::Lost(_), None)));
-        // What stood still sees old news first.
+        // A process that was paused sees stale heartbeats first.
         let late = gone + ms(9000);
         assert_eq!(next(&leading(Some(late)), late).0, Leader::Here);
         let (verdict, until) = next(&leading(Some(late)), late + ms(7000));

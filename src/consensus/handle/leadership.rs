@@ -1,8 +1,7 @@
 //! A leadership term: the leader stamps proposals with the cluster's time and puts them in the log (`batches.rs`).
 //!
-//! It begins when the leader has applied the first entry of its own term, because only then has it applied
-//! everything that former leaders stamped, and cluster time goes on from there; in a new cluster it has its first
-//! command applied before.
+//! A leadership begins when the first entry of its term is applied. Only then are all timestamps of former leaders
+//! applied, from which cluster time continues. In a new cluster, the bootstrap command is applied first.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +16,7 @@ use super::node::Node;
 use super::submission::Leadership;
 use ringmaster_domain::{ClusterTime, Schema, WallTime};
 
-/// A new cluster's first command may take this long, and is proposed again after this.
+/// The timeout for a new cluster's bootstrap command.
 const SET_UP_TIMEOUT: Duration = Duration::from_secs(2);
 const SET_UP_PAUSE: Duration = Duration::from_millis(50);
 
@@ -52,7 +51,7 @@ pub(super) async fn keep(node: Arc<Node>, raft: RaftNode) {
                 None => true,
             };
             if ready {
-                // Read after what openraft says is applied, which the store publishes first.
+                // The store publishes its applied state before openraft does, so this time is up to date.
                 let base = node.storage.state.applied().time;
                 publish(leads.map(|leader| Leadership { leader, base, since: node.environment.clock.monotonic() }));
             } else {
@@ -68,7 +67,7 @@ pub(super) async fn keep(node: Arc<Node>, raft: RaftNode) {
     }
 }
 
-/// Has the first command of the cluster applied unless it is, before anybody else's. False when that failed for now.
+/// Applies the bootstrap command before any other, unless it is already applied. Returns false if this attempt failed.
 async fn set_up(node: &Arc<Node>, raft: &RaftNode, leader: LeaderId) -> bool {
     let Some(cluster) = node.identity.cluster_id() else { return false };
     let entry = {

@@ -1,4 +1,4 @@
-//! When a learner gets its vote without being asked for by name.
+//! Automatic promotion of learners.
 //!
 //! The second node of a growing cluster waits as a learner. It is promoted together with the third, or when the only voter
 //! needs a successor.

@@ -1,12 +1,11 @@
-//! Changes of who takes part. The leader runs them, one at a time, in tasks that outlive the request; whoever asked asks
-//! again to see how far it is.
+//! Membership changes. The leader runs one at a time, in a task that outlives the request. The caller repeats the
+//! request to see the progress.
 //!
-//! Nothing of a change is kept but the membership itself. When the leader dies on the way, the same request to the next
-//! one goes on from what the membership says: a learner is promoted, a leader that has handed over is removed by its
-//! successor. A membership that was left between two majorities is settled by the next leader without being asked.
+//! Only the membership itself is stored. If the leader fails, the same request to the next leader resumes from there: a
+//! learner is promoted, or a former leader is removed. The next leader completes a joint configuration automatically.
 //!
-//! A node is told the cluster's id before it is in the membership. If the leader dies in between, it waits as a node
-//! that nobody calls, and the same request finds it so.
+//! A new node receives the cluster id before it enters the membership. If the leader fails in between, the node waits
+//! until the request is repeated.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,17 +31,17 @@ use super::transfer;
 use ringmaster_domain::{NodeId, Schema};
 use ringmaster_types::simulation::tuned;
 
-/// How long an answer waits for the end of a change before it says how far it is.
+/// How long a request waits for the change to end before it returns the progress.
 const PATIENCE: Duration = Duration::from_millis(800);
 /// How long the whole search for a leader may take.
 const DEADLINE: Duration = Duration::from_secs(6);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
-/// A learner that lacks no more than this gets its vote: some hundred milliseconds of a loaded cluster. What is left
-/// comes with the next appends; a larger rest would hold up commits that need the new voter.
+/// A learner that lacks at most this many entries is promoted; under load they take a few hundred milliseconds. A
+/// larger lag would block commits that need the new voter.
 const CLOSE_ENOUGH: u64 = 1_000;
-/// A learner that has got nothing for so long does not take part, for whatever reason.
+/// The change fails if the learner makes no progress for this long.
 const STALLED: Duration = Duration::from_secs(30);
-/// How long a change may wait for its majorities.
+/// How long a change may wait for its quorums.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -51,7 +50,7 @@ pub(super) fn refused<T>(text: impl Into<String>) -> Result<T, Obstacle> {
 }
 
 impl Node {
-    /// Has whoever leads make the change, or say how far it is.
+    /// Asks the leader to start the change or report its progress.
     pub(crate) async fn change(
         self: Arc<Self>,
         change: MembershipChange,
@@ -68,7 +67,7 @@ impl Node {
                 Leader::There(target) => Some(target.id),
                 Leader::Unknown(_) | Leader::Lost(_) => None,
             };
-            // Asked again, the successor would hand over in its turn.
+            // Repeating the request would make the successor transfer leadership again.
             match (first_leader, id) {
                 (None, _) => first_leader = id,
                 (Some(first), Some(now)) if first != now && change == (MembershipChange::Transfer { to: None }) => {
@@ -107,20 +106,20 @@ impl Node {
         answer.unwrap_or_else(|text| Err(Obstacle::NotLeader(text)))
     }
 
-    /// Begins a change on this node, which must lead, or says how far it is.
+    /// Starts a change or reports its progress. This node must be the leader.
     pub(crate) async fn change_here(self: &Arc<Self>, change: MembershipChange) -> Attempt {
         let Some(raft) = self.raft.get().cloned().filter(|_| self.submissions.leads()) else {
             return Err(Obstacle::NotLeader(format!("node {} is not the leader", self.id())));
         };
         if let Leader::Lost(reason) = self.leaders.leader() {
-            // A change that runs here is told about by the next leader, which may well go on with it.
+            // The next leader reports on any change that is running here, and may resume it.
             return Err(Obstacle::NotLeader(reason));
         }
-        // A little longer than the hand-over's own, which begins later.
+        // Slightly longer than the transfer's own timeout, which starts later.
         let hand_over = transfer::TIMEOUT + Duration::from_millis(500);
         let patience = if matches!(change, MembershipChange::Transfer { .. }) { hand_over } else { PATIENCE };
         let mut state = self.begin(change, raft)?;
-        // Most of them are done by then, and those that are refused.
+        // Most changes complete or are refused within this time.
         let end = async { state.wait_for(|state| matches!(state, ChangeState::Ended(..))).await.is_err() };
         if let Ok(true) = timeout(patience, end).await {
             return Err(Obstacle::NotLeader("the leader is stopping".into()));
@@ -135,7 +134,7 @@ impl Node {
         }
     }
 
-    /// The change if it runs, else a new task for it.
+    /// Returns the state of the change, and starts a task for it unless it is already running.
     pub(super) fn begin(
         self: &Arc<Self>,
         change: MembershipChange,
@@ -260,7 +259,7 @@ impl Task<'_> {
         self.catch_up(id).await
     }
 
-    /// Looks whether the node is who it should be and has nothing, and tells it which cluster it now belongs to.
+    /// Checks that the new node is the expected one and is empty, and sends it the cluster id.
     async fn greet(&self, id: u64, new: &PeerNode, members: &Membership) -> Result<(), Obstacle> {
         let roster = self.node.storage.state.db().roster().map_err(|fault| Obstacle::Refused(fault.to_string()))?;
         if roster.used.contains(&id) {
@@ -350,7 +349,7 @@ impl Task<'_> {
                 (metrics.last_log_index.unwrap_or_default(), matched.map(|at| at.index))
             };
             let lag = matched.map(|at| last.saturating_sub(at));
-            // It also has to be there: the vote of a node that has just died could cost the cluster its majority.
+            // The learner must also be up: promoting a node that has just died could cost the cluster its quorum.
             if lag.is_some_and(|lag| lag <= tuned("lag of a new voter", CLOSE_ENOUGH, 2..=100)) && self.is_up(id) {
                 return Ok(());
             }
@@ -402,7 +401,7 @@ impl Task<'_> {
             ));
         }
         if id == self.node.id().0 {
-            // The successor removes this one: it must not be this one that counts the votes for its own removal.
+            // The successor performs the removal, because a node must not count the votes for its own removal.
             let to = transfer::hand_over(self.node, self.raft, None, StepDownReason::Removal).await;
             return match to {
                 Ok(to) => Err(Obstacle::NotLeader(format!("node {to} is now the leader and continues the removal"))),
@@ -412,7 +411,8 @@ impl Task<'_> {
         let there = self.node.target(NodeId(id));
         self.change_voters("removing the node", ChangeMembers::RemoveVoters(BTreeSet::from([id])), false).await?;
         if let Some(there) = there {
-            // It would hear of it within a second, and until then keep its clients waiting for entries that do not come.
+            // Otherwise the removed node would keep its clients waiting for up to a second, until the next status
+            // exchange.
             let told = self.node.environment.peers.call(&there, Call::Removed, encode(&()), CALL_TIMEOUT);
             self.node.environment.tasks.spawn(async move {
                 if let Err(error) = told.await {
@@ -423,7 +423,7 @@ impl Task<'_> {
         Ok(())
     }
 
-    /// Whether a member is this leader or has answered it of late.
+    /// Whether a member is this leader or has recently responded to it.
     fn is_up(&self, member: u64) -> bool {
         member == self.node.id().0 || transfer::hears(self.node, self.raft, member)
     }
@@ -450,9 +450,9 @@ impl Task<'_> {
                 )
                 | ClientWriteError::PreconditionFailed(_) => sleep(PAUSE).await,
                 ClientWriteError::ChangeMembershipError(error) => return refused(error.to_string()),
-                // Given before anything is written.
+                // This error occurs before anything is written.
                 error @ ClientWriteError::ForwardToLeader(_) => return Err(Obstacle::NotLeader(error.to_string())),
-                // Written, and then overtaken by an election: a later leader may have it.
+                // The entry was written before an election, so a later leader may commit it.
                 error => return Err(Obstacle::Unknown(error.to_string())),
             }
         }

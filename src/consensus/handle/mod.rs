@@ -69,8 +69,8 @@ type RaftNode = Raft<TypeConfig, StateMachine>;
 
 /// A running node. Cheap to clone; the node ends when the last clone is dropped, or at `shutdown`.
 ///
-/// What the floors above await most comes as a boxed future: the compiler would go through all that is below it for each of
-/// their functions.
+/// The most used methods return boxed futures. Otherwise the compiler would process their whole call tree again for
+/// each calling function.
 #[derive(Clone)]
 pub struct Handle {
     node: Arc<Node>,
@@ -79,11 +79,11 @@ pub struct Handle {
     slots: Slots,
 }
 
-/// How far a node had applied the log when something was looked up there.
+/// The node's applied index at the time of a local query.
 #[derive(Clone, Copy, Debug)]
 pub struct Seen(Option<u64>);
 
-/// Raft's tasks. They end with this, whatever they are at: they stop where they wait next, as in a crash.
+/// Aborts Raft's tasks when dropped. They stop at their next await, as in a crash.
 struct Running(Tasks);
 
 impl Drop for Running {
@@ -93,8 +93,8 @@ impl Drop for Running {
 }
 
 impl Handle {
-    /// Starts the node: takes the data directory, opens what is there, begins to listen. It returns before the cluster
-    /// has formed or a leader is known; see `watch` for those, and `stopped` for why it may come to neither.
+    /// Locks the data directory, opens the stores and starts to listen. Returns before the cluster has formed or a
+    /// leader is known; `watch` reports progress, and `stopped` reports failure.
     ///
     /// # Errors
     /// When the data directory is in use, of another node, role or cluster, or damaged. The message says what to do.
@@ -116,13 +116,12 @@ impl Handle {
         Self { node, _running: running, slots: Slots::new() }
     }
 
-    /// Has the cluster apply a proposal, from any node: it goes to whoever leads, who stamps it with its times. A
-    /// proposal with an operation id is tried again when its fate is unclear; one without is tried again only when it
-    /// is certain not to be in the log.
+    /// Commits and applies a proposal from any node. It is forwarded to the leader, which adds the timestamps. If the
+    /// outcome is unknown, it is retried only if it has an operation id or is idempotent.
     ///
     /// # Errors
-    /// See [`ProposeError`]. It takes no longer than `Tuning::propose_deadline`, and ends early where this node has known
-    /// no leader for longer than an election takes.
+    /// See [`ProposeError`]. The call takes at most `ConsensusTuning::propose_deadline`, and fails early if this node
+    /// has known no leader for longer than an election takes.
     pub fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<CommandResult, ProposeError>> {
         async move {
             let repeatable = proposal.operation.is_some() || proposal.command.is_repeatable();
@@ -170,44 +169,43 @@ impl Handle {
         self.node.storage.state.applied().schema
     }
 
-    /// Where users reach a member, as of the last second.
+    /// The client URL of a member, as of the last second.
     pub fn url_of(&self, id: NodeId) -> Option<String> {
         let status = self.node.board.status.borrow();
         status.members.iter().find(|member| member.id == id).map(|member| member.url.clone())
     }
 
-    /// Whether there has been no leader for longer than an election takes, as far as this node can see: waiting for one
-    /// here makes little sense.
+    /// Whether this node has known no leader for longer than an election takes. Callers should then try another node.
     pub fn has_lost_leader(&self) -> bool {
         matches!(self.node.leaders.leader(), Leader::Lost(_))
     }
 
-    /// The nodes whose disks are below their floors, while so many are that only what frees room is taken.
+    /// Lists the nodes whose disks are below their reserve, if the cluster accepts only commands that free space.
     pub fn full_nodes(&self) -> Option<String> {
         self.node.is_full().then(|| self.node.which_are_full())
     }
 
-    /// Follows the status: a change of role or leader at once, all else about once a second.
+    /// Subscribes to the status. Changes of role or leader are published immediately, others about once a second.
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.node.board.status.subscribe()
     }
 
-    /// On the leader the last applied time and what its clock has counted since; elsewhere the last applied time.
+    /// The last applied cluster time. The leader adds the time that has passed since.
     pub fn cluster_time(&self) -> ClusterTime {
         self.node.cluster_time()
     }
 
-    /// The cluster's time as the leader counts it, on each node: what was applied last may be hours old where nobody writes.
-    /// Nothing where no leader was heard of for seconds. It may be ahead of what the next leader counts, so it decides
-    /// nothing.
+    /// Estimates the leader's cluster time on any node; the applied time of an idle cluster may be hours old. Returns
+    /// `None` if no leader has reported for seconds. The estimate may be ahead of the next leader's time, so no
+    /// decision may depend on it.
     pub fn estimated_time(&self) -> Option<ClusterTime> {
         self.node.estimated_time()
     }
 
-    /// Has the leader's [`PeerService`] answer, locally where this node leads.
+    /// Sends a request to the leader's [`PeerService`], which may be local.
     ///
     /// # Errors
-    /// See [`AskError`]. A call that did not arrive is not tried again.
+    /// See [`PeerRequestError`]. An undelivered request is not retried.
     pub async fn ask_leader(&self, request: Bytes) -> Result<Bytes, AskError> {
         match self.node.leaders.leader() {
             Leader::Here => self.ask(self.node.id(), request).await,
@@ -216,10 +214,10 @@ impl Handle {
         }
     }
 
-    /// Has the [`PeerService`] of `node` answer.
+    /// Sends a request to the [`PeerService`] of `node`.
     ///
     /// # Errors
-    /// See [`AskError`].
+    /// See [`PeerRequestError`].
     pub async fn ask(&self, node: NodeId, request: Bytes) -> Result<Bytes, AskError> {
         if node == self.node.id() {
             let answer = self.node.service.serve(node, request).await;
@@ -231,7 +229,7 @@ impl Handle {
         self.node.unless_stopped(self.node.ask(&target, request)).boxed().await.map_err(AskError::Stopped)?
     }
 
-    /// Who leads, as far as this node knows.
+    /// The leader, as far as this node knows.
     pub fn leader(&self) -> Option<NodeId> {
         self.node.leaders.known()
     }
@@ -241,7 +239,7 @@ impl Handle {
         self.node.id()
     }
 
-    /// Nothing before this node belongs to a cluster.
+    /// `None` until this node belongs to a cluster.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.node.identity.cluster_id()
     }
@@ -249,7 +247,7 @@ impl Handle {
     /// Hands leadership to the most caught-up other voter, and returns when another node leads.
     ///
     /// # Errors
-    /// When there is nobody to hand it to, or nobody took it in time. It is no error if this node does not lead.
+    /// When there is no successor, or none takes over in time. It is not an error if this node is not the leader.
     pub async fn transfer_leadership(&self) -> anyhow::Result<()> {
         let node = Arc::clone(&self.node);
         self.node
@@ -260,8 +258,8 @@ impl Handle {
             .context("leadership was not transferred")?
     }
 
-    /// Has the leader, wherever it is, make a change of who takes part, or say how far it is with it. It returns within
-    /// seconds; the change itself goes on. Asking again is harmless until `MembershipProgress::is_done`.
+    /// Asks the leader to start a membership change or report its progress. Returns within seconds, while the change
+    /// continues. The call can safely be repeated until `MembershipProgress::is_done`.
     ///
     /// # Errors
     /// See [`MembershipError`].
@@ -279,8 +277,8 @@ impl Handle {
         Ok(NodeId(roster.used.last().map_or(1, |last| last + 1)))
     }
 
-    /// Hands over leadership if this node has it, and stops. Calls fail from now on. What is on the disk is closed when
-    /// the last clone of this handle is dropped.
+    /// Transfers leadership if this node has it, and stops. Later calls fail. The stores are closed when the last clone
+    /// of this handle is dropped.
     pub async fn shutdown(&self) {
         if let Err(error) = self.transfer_leadership().await {
             tracing::info!("shutting down without transferring leadership: {error:#}");
@@ -303,18 +301,18 @@ impl Handle {
         self.node.compute_metrics()
     }
 
-    /// The furthest point that another member has acknowledged to this node.
+    /// The highest position that another member has acknowledged to this node.
     #[cfg(test)]
     pub(crate) fn acknowledged_by(&self, member: NodeId) -> Option<super::acknowledged::Acknowledged> {
         self.node.storage.recollections.of(member)
     }
 
-    /// Has the node end by itself, with this message: for a part of the process that it cannot go on without.
+    /// Stops the node with this message, after an essential part of the process has failed.
     pub fn stop(&self, message: impl Into<String>) {
         self.node.stopper.stop(message);
     }
 
-    /// How many proposals each entry of the log held that this node made.
+    /// The number of proposals per log entry that this node created.
     pub fn batches(&self) -> Histogram {
         self.node.board.batches.clone()
     }
@@ -324,7 +322,7 @@ impl Handle {
         self.node.machine.user_proposals()
     }
 
-    /// How much work the state's database has before it.
+    /// The pending background work of the state's database.
     pub fn backlog(&self) -> Backlog {
         self.node.storage.state.backlog()
     }
@@ -334,8 +332,8 @@ impl Handle {
         self.node.storage.log.sync_seconds()
     }
 
-    /// Holds a message once the node must end by itself: the disk failed, the log is damaged, the state machine met
-    /// what it does not know. The process then exits with it and a non-zero code.
+    /// Holds a message once the node must stop, for example after a disk failure, a damaged log or an unknown command.
+    /// The process then exits with that message and a non-zero code.
     pub fn stopped(&self) -> watch::Receiver<Option<String>> {
         self.node.stopper.watch()
     }

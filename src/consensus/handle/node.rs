@@ -1,4 +1,4 @@
-//! What a running node is made of.
+//! The components of a running node.
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
@@ -29,12 +29,12 @@ use super::submission::Submissions;
 use ringmaster_domain::NodeId;
 use ringmaster_telemetry::Histogram;
 
-/// A node. Its tasks and its handles share it. It only holds together: each part owns what it is about.
+/// A running node, shared by its tasks and handles. Each component owns its own state.
 pub(crate) struct Node {
     pub settings: Settings,
     pub environment: Environment,
     pub stopper: Stopper,
-    /// Drawn at the start, so that two processes of one node can be told apart.
+    /// A random id that distinguishes two processes of the same node.
     pub process: u64,
     pub machine: Arc<dyn Machine>,
     pub service: Arc<dyn PeerService>,
@@ -53,22 +53,22 @@ pub(crate) struct Node {
     pub introductions: Introductions,
     pub board: Board,
     pub storage: Storage,
-    /// Last, so that the lock is given back after everything in the directory is closed.
+    /// Declared last, so that the directory's lock is released after the stores are closed.
     pub identity: OwnIdentity,
 }
 
-/// What a node shows of itself.
+/// A node's published status, flags and measurements.
 pub(crate) struct Board {
     pub status: watch::Sender<Status>,
-    /// It has applied what was committed when it started.
+    /// The node has applied the entries that were committed when it started.
     pub recovered: AtomicBool,
     /// This node is telling the cluster that it has moved.
     pub moving: AtomicBool,
     /// Bytes left on the disk, as last measured.
     pub disk_free: Arc<AtomicU64>,
-    /// Bytes of it that are to stay free.
+    /// Bytes of the disk that must stay free.
     pub disk_floor: AtomicU64,
-    /// Only what frees room is taken. Judged once a second, and looked at for each proposal.
+    /// Only commands that free space are accepted. Updated once a second, and read for each proposal.
     pub full: AtomicBool,
     pub full_changes: AtomicU64,
     /// How many proposals went into each entry that this node made.
@@ -84,13 +84,13 @@ impl Node {
         self.raft.get().map(|raft| raft.metrics().borrow_watched().clone())
     }
 
-    /// Why this node takes no more calls, where it does not.
+    /// The reason why this node has stopped or is stopping, if any.
     pub(crate) fn stopped_message(&self) -> Option<String> {
         let closing = || self.stopper.is_closing().then(|| format!("node {} is shutting down", self.id()));
         self.stopper.message().or_else(closing)
     }
 
-    /// The end of a piece of work, or why this node takes no more calls.
+    /// Runs `work`, or fails with the reason once this node stops.
     pub(crate) async fn unless_stopped<T>(&self, work: impl Future<Output = T>) -> Result<T, String> {
         tokio::select! {
             biased;

@@ -1,4 +1,4 @@
-//! What nodes say about themselves, and what is kept of it.
+//! The status that nodes report to one another, and its cache.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,10 +12,10 @@ use super::super::status::Room;
 use super::verdicts::Report;
 use ringmaster_domain::{ClusterTime, NodeId};
 
-/// A node that answered this long ago counts as reachable: two rounds of questions may be lost.
+/// A node that has responded within this time counts as reachable, so two polls may be lost.
 pub(crate) const REACHABLE: Duration = Duration::from_millis(3_000);
 
-/// A node's word about itself. What an older version does not say is as in the default.
+/// A node's report about itself. Fields that an older release omits have their default.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct PeerStatus {
@@ -25,26 +25,26 @@ pub(crate) struct PeerStatus {
     pub snapshot_index: Option<u64>,
     pub disk_free: Option<u64>,
     pub room: Room,
-    /// The median of its syncs of the log in the last seconds, in microseconds.
+    /// The median duration of its recent log syncs, in microseconds.
     pub sync_us: Option<u64>,
     pub version: String,
-    /// The newest schema that it knows.
+    /// The newest schema that the node supports.
     pub supports: u64,
-    /// It leads, and has heard of no majority for a while.
+    /// The node leads, but has had no contact with a quorum for a while.
     pub hears_no_majority: bool,
-    /// It leads: the cluster's time, in milliseconds.
+    /// The cluster time in milliseconds, if the node leads.
     pub cluster_time: Option<u64>,
-    /// It leads, or led last: what it counts itself for.
+    /// If the node is or was the latest leader, the position up to which it counts itself towards the quorum.
     pub leads_up_to: Option<Acknowledged>,
-    /// Not about itself: what whoever asks has acknowledged to it.
+    /// The highest position that the caller has acknowledged to this node.
     pub you_acknowledged: Option<Acknowledged>,
-    /// Not about itself: it has applied that whoever asks is no member any more.
+    /// This node has applied the caller's removal from the cluster.
     pub you_were_removed: bool,
-    /// What the comparison of replicas needs to know about its state.
+    /// The input for the comparison of replicas.
     pub replica: Report,
 }
 
-/// A word, and when it came.
+/// A status and the time of its arrival.
 #[derive(Clone, Debug)]
 pub(crate) struct Word {
     pub at: Instant,
@@ -57,7 +57,7 @@ impl Word {
     }
 }
 
-/// The last word of each other node, and what is wrong with it.
+/// The last status of each other node, and any permanent error.
 #[derive(Debug, Default)]
 pub(crate) struct Words {
     words: Mutex<BTreeMap<NodeId, Word>>,
@@ -74,7 +74,7 @@ impl Words {
         self.words.lock().clone()
     }
 
-    /// The cluster's time by the last word of whoever leads, or led a moment ago, and by what has passed since.
+    /// The cluster time that a current or recent leader last reported, plus the time since.
     pub(crate) fn cluster_time(&self) -> Option<ClusterTime> {
         let words = self.words.lock();
         let told = words.values().filter(|word| word.is_fresh()).filter_map(|word| {
@@ -84,7 +84,7 @@ impl Words {
         told.max()
     }
 
-    /// Why a member does not take part and never will as it is, in a sentence that says what to do.
+    /// The error that permanently excludes a member, with advice for the operator.
     pub(crate) fn trouble(&self, of: NodeId) -> Option<String> {
         self.troubles.lock().get(&of).cloned()
     }

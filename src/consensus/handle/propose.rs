@@ -1,4 +1,4 @@
-//! Proposals, from any node: found the leader, sent there, tried again where that is safe.
+//! Forwards proposals from any node to the leader, and retries them where that is safe.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use super::submission::ProposeOutcome;
 /// cost.
 pub(crate) const MAX_PROPOSAL_BYTES: usize = 1 << 20;
 
-/// How long to wait before a leader is asked again that did not take it, when nothing wakes the caller earlier.
+/// The delay before retrying with a leader that refused a proposal, unless the leader status changes earlier.
 const PAUSE: Duration = Duration::from_millis(25);
 
 /// An outcome on the wire.
@@ -55,7 +55,7 @@ impl From<ProposeReply> for ProposeOutcome {
 }
 
 impl Node {
-    /// Proposes through whoever leads. `repeatable` says that applying the proposal twice is the same as once.
+    /// Proposes through the leader. `repeatable` means that the proposal is idempotent.
     pub(crate) async fn propose(&self, proposal: Bytes, repeatable: bool) -> Result<Bytes, ProposeError> {
         let size = proposal.len();
         if size > MAX_PROPOSAL_BYTES {
@@ -98,19 +98,19 @@ impl Node {
         }
     }
 
-    /// Returns when an attempt that found no leader, or one that did not do it, may fare better; false where none will
-    /// before the deadline, or where callers should go to another node.
+    /// Waits until a retry may succeed. Returns false at the deadline, or if the leader is lost and callers should try
+    /// another node.
     pub(super) async fn is_worth_a_retry(&self, deadline: Instant) -> bool {
         let seen = self.leaders.verdict().get();
         let leadership = self.submissions.leadership();
         let wait = async {
             tokio::select! {
                 biased;
-                // The caller finds out why.
+                // The caller's loop reports why the node stops.
                 () = self.stopper.ends() => {}
                 () = self.leaders.verdict().changed_from(&seen) => {}
                 () = self.submissions.published().changed_from(&leadership) => {}
-                // It leads, and would not take it: it has begun to lead or to follow, and does not know it yet.
+                // A known leader that refuses is just gaining or losing leadership.
                 () = sleep(PAUSE), if matches!(*seen, Leader::Here | Leader::There(_)) => {}
             }
         };
@@ -135,7 +135,7 @@ impl Node {
         match answered {
             Ok(body) => decode::<ProposeReply>(&body).map_or_else(ProposeOutcome::Unknown, ProposeOutcome::from),
             Err(CallError::Unreachable(text)) => ProposeOutcome::NotLeader(format!("node {}: {text}", target.id)),
-            // It refused to look at the call at all: it is starting, or of another cluster.
+            // The peer did not process the call: it is starting, or belongs to another cluster.
             Err(CallError::Refused(text)) => ProposeOutcome::NotLeader(text),
             Err(CallError::Broken(text)) => {
                 ProposeOutcome::Unknown(format!("node {} did not respond: {text}", target.id))
@@ -159,7 +159,7 @@ impl Node {
         let admit = || self.machine.admit(&proposal, self.storage.state.applied().schema);
         let mut admitted = admit();
         if admitted.is_err() {
-            // The proposer may have applied a rise of the schema that this node has not applied yet.
+            // The proposer may have applied a schema upgrade that this node has not applied yet.
             if let Err(error) = self.catch_up().await {
                 return ProposeOutcome::NotLeader(error.to_string());
             }
@@ -176,7 +176,7 @@ impl Node {
         let taken = match self.leaders.unless_lost(&mut is_taken).await {
             Some(taken) => taken.ok(),
             None => {
-                // It was taken before this, or never is.
+                // After the channel is closed, the proposal can no longer be added to an entry.
                 is_taken.close();
                 is_taken.try_recv().ok()
             }
@@ -187,12 +187,12 @@ impl Node {
         match self.leaders.unless_lost(answered).await {
             Some(Ok(outcome)) => outcome,
             Some(Err(_)) => ProposeOutcome::Unknown("the leader stopped".into()),
-            // In the log, and nobody to commit it: another node may have done so, or may yet.
+            // The entry is in the log. This node cannot commit it, but another leader may.
             None => ProposeOutcome::Unknown("the leader can no longer reach a quorum".into()),
         }
     }
 
-    /// Asks the floor above on another node, or here.
+    /// Calls the `PeerService` of `target`, which may be this node.
     pub(crate) async fn ask(&self, target: &Target, request: Bytes) -> Result<Bytes, AskError> {
         let node = target.id;
         if node == self.id() {

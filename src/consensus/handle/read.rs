@@ -1,9 +1,8 @@
 //! Linearizable reads on any node.
 //!
-//! A read needs the leader's word, given after the read began, for how far the log is committed, and the leader needs a
-//! majority's word that it still leads (ReadIndex, Raft dissertation 6.4). Reads share rounds: while one round is under
-//! way, those that arrive wait for the next, which serves all of them. A read never joins a round that began before it:
-//! that one may not have seen a write that was acknowledged before the read.
+//! A read needs a commit index that the leader reported after the read began, and a quorum must confirm that the leader
+//! still leads (ReadIndex, Raft dissertation 6.4). Reads that arrive during a round share the next one. A read never
+//! joins a round in progress, which may miss a write that was acknowledged before the read.
 //!
 //! A lease would save the quorum's round trip, but **safety depends on not using one**: a leadership transfer overrides the
 //! lease of any leader (`transport/messages.rs`), and a node of release 0.2.0 or earlier forgets the lease when it restarts.
@@ -26,7 +25,7 @@ use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 const ROUND_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Returns when this node's state holds everything acknowledged before this call, with the last log entry of that.
+    /// Waits until this node's state holds every write acknowledged before this call, and returns the read index.
     pub(crate) async fn catch_up(&self) -> Result<u64, ReadError> {
         let deadline = Instant::now() + self.settings.tuning.read_deadline;
         self.reads.count_read();
@@ -68,7 +67,7 @@ pub(super) async fn run_rounds(node: Arc<Node>, raft: RaftNode, mut waiters: mps
             Err(_) => Err("the leader does not respond".into()),
         };
         for waiter in served.drain(..) {
-            // Whoever gave up is gone.
+            // The reader may have given up.
             drop(waiter.send(result.clone()));
         }
     }

@@ -1,16 +1,16 @@
-//! The queue of those who wait for the leader's word on how far the log is committed.
+//! The queue of reads that wait for the leader's commit index.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tokio::sync::{mpsc, oneshot};
 
-/// Reads that wait for a round.
+/// Maximum number of reads that wait for a round.
 pub(crate) const MAX_WAITING: usize = 16_384;
 
-/// Whoever waits for a round.
+/// Sends a round's result to a waiting read.
 pub(crate) type ReadWaiter = oneshot::Sender<Result<u64, String>>;
 
-/// The queue to the task that runs the rounds, and what was counted.
+/// The queue to the task that runs the ReadIndex rounds, and its counters.
 pub(crate) struct ReadRounds {
     queue: mpsc::Sender<ReadWaiter>,
     rounds: AtomicU64,
@@ -18,7 +18,7 @@ pub(crate) struct ReadRounds {
 }
 
 impl ReadRounds {
-    /// With the other end of the queue.
+    /// Also returns the receiving end of the queue.
     pub(crate) fn new() -> (Self, mpsc::Receiver<ReadWaiter>) {
         let (queue, waiting) = mpsc::channel(MAX_WAITING);
         (Self { queue, rounds: AtomicU64::new(0), reads: AtomicU64::new(0) }, waiting)
@@ -39,12 +39,12 @@ impl ReadRounds {
         self.reads.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// How many wait for a round to begin.
+    /// The number of reads that wait for a round to begin.
     pub(crate) fn waiting(&self) -> u64 {
         (self.queue.max_capacity() - self.queue.capacity()) as u64
     }
 
-    /// Rounds, and the reads that they served.
+    /// Returns the numbers of rounds and of reads.
     pub(crate) fn counted(&self) -> (u64, u64) {
         (self.rounds.load(Ordering::Relaxed), self.reads.load(Ordering::Relaxed))
     }

@@ -39,12 +39,12 @@ const STALLED: Duration = Duration::from_secs(20);
 /// Attempts to send one snapshot. Each resumes the previous one.
 const ATTEMPTS: usize = 5;
 const PAUSE: Duration = Duration::from_millis(200);
-/// The limit of each call but the last.
+/// The timeout of each call except the last.
 const CALL_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a node whose configuration lists no other member waits for one. Members call once a second.
 const ALONE: Duration = Duration::from_secs(5);
 
-/// Answers the calls of a rebuild, and passes all others on.
+/// Handles the calls of a rebuild, and passes all others on.
 pub(super) struct RebuildGate<G> {
     pub node: Arc<Node>,
     pub next: G,
@@ -52,7 +52,7 @@ pub(super) struct RebuildGate<G> {
 
 impl<G: Inbound> Inbound for RebuildGate<G> {
     fn serve(&self, arrived: Arrived) -> BoxFuture<'static, Result<Bytes, String>> {
-        // The next gate refuses callers of another cluster or generation.
+        // The next handler refuses callers of another cluster or generation.
         let is_ours = || {
             let own = &self.node.identity;
             arrived.cluster.is_some() && arrived.cluster == own.cluster_id() && arrived.generation == own.generation()

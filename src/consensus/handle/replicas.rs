@@ -87,7 +87,7 @@ impl Node {
         (membership.get_joint_config().clone(), others)
     }
 
-    /// See [`super::Handle::is_witness`].
+    /// See [`super::ConsensusHandle::is_witness`].
     pub(super) fn is_witness(&self) -> bool {
         let (voters, _) = self.electorate();
         let (db, comparison) = self.comparison();
@@ -247,7 +247,7 @@ impl Node {
             || reports.iter().any(|report| report.lacks_check >= Some(last.index))
     }
 
-    /// See [`super::Handle::replica_check`].
+    /// See [`super::ConsensusHandle::replica_check`].
     pub(super) fn replica_check(&self) -> ReplicaCheck {
         let index = self.storage.state.db().last_check().ok().flatten().map(|check| check.index).filter(|at| *at > 0);
         let (mut words, (_, mut members)) = (self.words.all(), self.electorate());

@@ -1,15 +1,15 @@
-//! A member whose disk went back in time does not take part again (`acknowledged.rs` says how that is seen, and why).
+//! Stops a member whose disk was rolled back. `acknowledged.rs` explains why, and how a rollback is detected.
 //!
-//! A node asks each other member what it has acknowledged to it before the two count on each other: before it votes for
-//! that member, acknowledges anything to it, or takes a vote or an acknowledgement from it. Most are asked before openraft
-//! is made; one that is not up then is asked when it comes up. So what a member remembers is from before this node began,
-//! and is compared with what this node had when it began. A node that has less writes down what it owes, so that it ends
-//! at each later start as well, tells the others, which show it in their status, and ends.
+//! Before a node exchanges votes or acknowledgements with a member, it asks for the highest position that it has
+//! acknowledged to that member. Most members are asked before openraft starts, the rest when they come up. The response
+//! thus predates this node's start, and is compared with its position at the start. A node that is behind stores the
+//! lost position, so that later starts fail too. It then notifies the other members, which show the error in their
+//! status, and stops.
 //!
-//! It does not wait for members that are down: a majority that restarts must not need the rest. So one kind of loss is not
-//! seen in time: the disk of one member goes back, and the only member that knew better is down as well. Two of three
-//! members have failed then, which Raft does not promise to survive. A member that joined after the state to which the disk went
-//! back is a weaker witness: it is compared only with what the node has once it has learned that member's address.
+//! The node does not wait for members that are down, because a quorum must be able to restart alone. A rollback is
+//! therefore missed while the only member that could reveal it is down. Two of three members have failed then, which
+//! Raft does not promise to survive. A member that joined after the restored state is a weaker witness: its record is
+//! compared only with the position that the node has once it has learned that member's address.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,19 +28,19 @@ use super::node::Node;
 use ringmaster_domain::NodeId;
 
 const PAUSE: Duration = Duration::from_millis(100);
-/// How long a node that ends waits for the others to hear why.
+/// How long a stopping node tries to notify the other members.
 const TELL: Duration = Duration::from_secs(1);
 
-/// A node's question at its start: this is what I have.
+/// Sent by a starting node. `held` is its stored position.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Recall {
     pub held: Acknowledged,
-    /// What somebody has told it that it has acknowledged, where that is more.
+    /// A higher position that the sender had acknowledged, according to some member.
     #[serde(default)]
     pub owed: Option<Acknowledged>,
 }
 
-/// What the other node remembers of the one that asks.
+/// The highest position that the caller has acknowledged to the responding node.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Recalled {
@@ -56,11 +56,11 @@ impl Introduction for Node {
         Box::pin(async move {
             let recalled = match self.ask_what_it_recalls(&to).await {
                 Ok(recalled) => recalled,
-                // It knows nothing of this cluster, or nothing of such questions.
+                // The peer does not know this cluster, or does not support this call.
                 Err(CallError::Refused(_)) => Recalled::default(),
                 Err(error) => return Err(format!("the rollback check with that node failed: {error}")),
             };
-            // Others may have asked at the same time, and what has been acknowledged since is no news of the past.
+            // A concurrent check may have completed, so the response may include acknowledgements from after the start.
             if self.is_introduced(to.id) {
                 return Ok(());
             }
@@ -74,10 +74,11 @@ impl Introduction for Node {
 }
 
 impl Node {
-    /// As [`Introduction::introduce`], for a member that calls this node.
+    /// As [`RollbackChecker::check_with`], for a member that calls this node.
     ///
-    /// One that joined while this node was away has no known address yet, and cannot be asked. It must not be asked later
-    /// either, because it then remembers acknowledgements from after this node's start. The status exchange compares those.
+    /// A member that joined while this node was away has no known address yet, and cannot be asked. It must not be
+    /// asked later either, because it then remembers acknowledgements from after this node's start. The status exchange
+    /// compares those.
     pub(super) async fn introduce_to(self: &Arc<Self>, to: NodeId) -> Result<(), String> {
         let Some(target) = self.target(to) else {
             self.introductions.add(to);
@@ -86,10 +87,10 @@ impl Node {
         Arc::clone(self).introduce(target).await
     }
 
-    /// What another member asks at its start.
+    /// Responds to another member's rollback check.
     pub(super) fn recall(&self, from: NodeId, asked: &Recall) -> Recalled {
         let acknowledged = self.storage.recollections.of(from);
-        // By its own word alone: a question that comes late must not be held against what it has acknowledged since.
+        // Rely only on the caller's own report: a delayed request must not be compared with later acknowledgements.
         let trouble = asked.owed.filter(|owed| asked.held < *owed).map(|known| {
             format!(
                 "its disk was rolled back: it has {}, but had acknowledged {known}. It no longer participates: remove \
@@ -106,8 +107,8 @@ impl Node {
         Recalled { acknowledged }
     }
 
-    /// Ends this node, now and at each start from now on, if it has less than it has acknowledged. What it `held` is of a
-    /// moment after the witness' word.
+    /// Returns false and stops this node, also at later starts, if `stored` is below `acknowledged`. `stored` must have
+    /// been read after that acknowledgement.
     pub(super) async fn compare(
         self: &Arc<Self>,
         witness: NodeId,
@@ -122,7 +123,7 @@ impl Node {
         let save = move || {
             saver.identity.change(|identity| Ok(Identity { owed: identity.owed.max(Some(owed)), ..identity.clone() }))
         };
-        // What cannot be written down is said again by the others after the next start.
+        // If the position cannot be stored, the other nodes report it again after the next start.
         if let Ok(Err(error)) = self.environment.tasks.blocking(save).await {
             tracing::warn!(%error, "cannot record that the disk of this node was rolled back");
         }
@@ -130,12 +131,12 @@ impl Node {
         false
     }
 
-    /// Ends this node, which has less than it has acknowledged, once the others have heard of it.
+    /// Notifies the other members of the rollback, and then stops this node.
     async fn give_up(&self, held: Acknowledged, owed: Acknowledged, who: &str) {
         let body = encode(&Recall { held, owed: Some(owed) });
         let others = self.others();
         let told = others.iter().map(|target| self.environment.peers.call(target, Call::Recall, body.clone(), TELL));
-        // Those that are down hear of it at a later start of this node.
+        // Members that are down are notified at a later start of this node.
         futures_util::future::join_all(told).await;
         self.stopper.stop(went_back(self.id(), held, owed, who));
     }
@@ -150,7 +151,7 @@ impl Node {
         if let Ok((_, applied)) = self.storage.state.db().applied_state()
             && applied.membership().nodes().next().is_some()
         {
-            // It knows better who is a member and where.
+            // The applied membership is more current than the configuration.
             known = applied.membership().nodes().map(|(id, node)| (*id, node.peer.clone())).collect();
         }
         known.remove(&self.id().0);
@@ -163,13 +164,13 @@ impl Node {
         decode(&answer).map_err(CallError::Broken)
     }
 
-    /// How long a start waits for members that do not answer: they may be starting as well.
+    /// How long a starting node waits for members that do not respond. They may be starting too.
     fn patience(&self) -> Duration {
         self.settings.tuning.election_max * 2
     }
 }
 
-/// Asks the others before this node takes part. False when it must not, and has been told to stop.
+/// Runs the startup checks with the other members. Returns false if this node must not participate and is stopping.
 pub(super) async fn may_take_part(node: &Arc<Node>) -> bool {
     if !is_alone(node).await {
         return false;
@@ -193,8 +194,8 @@ pub(super) async fn may_take_part(node: &Arc<Node>) -> bool {
     node.stopped_message().is_none()
 }
 
-/// Whether no other process answers as this node where the others look for it: a copy of its folder that runs beside it
-/// would vote a second time.
+/// Checks that no other process responds at this node's addresses. A running copy of its folder would vote a second
+/// time.
 async fn is_alone(node: &Arc<Node>) -> bool {
     let known = node.storage.state.db().applied_state().ok();
     let registered =
@@ -219,7 +220,6 @@ async fn is_alone(node: &Arc<Node>) -> bool {
     true
 }
 
-/// What a node says whose disk went back in time.
 fn went_back(node: NodeId, held: Acknowledged, owed: Acknowledged, who: &str) -> String {
     format!(
         "the disk of this node was rolled back: it has {held}, but {who} that it had acknowledged {owed}. It may have \

@@ -1,9 +1,8 @@
-//! How the schema of a cluster rises: by itself, once all members run a release that knows the next one.
+//! Upgrades the cluster's schema automatically, once all members run a release that supports the next one.
 //!
-//! In two steps, so that an upgrade can be taken back until the last node has it. While some member does not know the next
-//! schema nothing is promised, and an older release may be started anywhere. Once all of them know it, each is asked to
-//! promise, and writes that down, so that an older release refuses its directory; then the rise itself goes through the
-//! log. It is a change like those of members, and never runs beside one: who is asked is who is there.
+//! Until then, any node can return to an older release. The upgrade has two steps. First each member stores a promise
+//! to support the schema, which makes older releases refuse its directory. Then the upgrade goes through the log. It
+//! runs as a membership change, so the members cannot change in between.
 
 use std::sync::Arc;
 
@@ -16,7 +15,7 @@ use super::submission::ProposeOutcome;
 use ringmaster_domain::{NodeId, Schema};
 
 impl Node {
-    /// Begins the rise to the next schema where all members know it. Called again and again on the leader.
+    /// Starts the upgrade to the next schema if this node leads and all members support it. Called periodically.
     pub(super) fn settle_schema(self: &Arc<Self>, raft: &RaftNode) {
         let next = self.storage.state.applied().schema.next();
         let idle = self.submissions.leads() && !self.changes.is_running() && !is_joint(raft);
@@ -29,14 +28,14 @@ impl Node {
             *id == self.id().0 || word.is_some_and(|word| word.status.supports >= next.0)
         };
         if membership(raft).nodes().all(|(id, _)| knows(id)) {
-            // What comes of it is logged. It is tried again in a second.
+            // The result is logged, and a failure is retried in a second.
             drop(self.begin(MembershipChange::Rise { schema: next.0 }, raft.clone()));
         }
     }
 }
 
 impl Task<'_> {
-    /// Has everybody promise, then has the cluster rise.
+    /// Collects every member's promise, and then commits the upgrade.
     pub(super) async fn rise(&self, to: Schema) -> Result<(), Obstacle> {
         let node = self.node;
         if to > node.machine.newest() {

@@ -1,4 +1,4 @@
-//! How a node answers its peers.
+//! Handles the calls from a node's peers.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ impl Node {
             .flat_map(|formed| formed.members.iter().map(|member| member.id.0))
             .chain(self.raft_metrics().iter().flat_map(|m| m.membership_config.nodes().map(|(id, _)| *id)))
             .collect();
-        // Those that were members once, too: nobody else may come with their ids.
+        // Include former members, because their ids must not be reused.
         if let Ok(roster) = self.storage.state.db().roster() {
             members.extend(roster.used);
         }
@@ -71,7 +71,7 @@ impl Node {
         Ok(())
     }
 
-    /// Another member asks for votes, or leads: it has voted for itself, and that is on its disk.
+    /// Records the vote of a candidate or leader, which has stored a vote for itself.
     fn stands_for(&self, member: NodeId, vote: &Vote) {
         self.storage.recollections.note(member, Acknowledged::new(vote, None));
     }
@@ -80,8 +80,8 @@ impl Node {
         self.identity.change(|identity| formation::accept(identity, form))
     }
 
-    /// The answer to a piece of a snapshot that was not taken in. A disk that refuses it ends this node: it would be sent
-    /// again and again, and nobody would know why.
+    /// Returns the message for a failure to receive a snapshot. A disk failure also stops this node, because the
+    /// snapshot would otherwise be resent endlessly without explanation.
     fn refuses(&self, error: &anyhow::Error) -> String {
         let text = format!("{error:#}");
         let told = damage::with_remedy(format!("cannot receive a snapshot: {text}"));
@@ -95,7 +95,7 @@ impl Node {
 
 type AppendRequest = AppendEntriesRequest<TypeConfig>;
 
-/// A node as its transport sees it.
+/// Passes incoming calls from the transport to the node.
 pub(crate) struct Gate(pub Arc<Node>);
 
 impl Inbound for Gate {
@@ -130,7 +130,7 @@ async fn serve(node: Arc<Node>, arrived: Arrived) -> Result<Bytes, String> {
     if own != theirs {
         return Err(format!("node {} has generation {own}, but the caller has generation {theirs}", node.id()));
     }
-    // While both of them start, too.
+    // The rollback check must work before Raft has started.
     if arrived.call == Call::Recall {
         return Ok(encode(&node.recall(arrived.from, &decode(&arrived.body)?)));
     }
@@ -140,7 +140,7 @@ async fn serve(node: Arc<Node>, arrived: Arrived) -> Result<Bytes, String> {
 
 async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Result<Bytes, String> {
     let (from, body) = (arrived.from, arrived.body);
-    // What is acknowledged there. A pre-vote binds nobody.
+    // These calls acknowledge a vote or entries. A pre-vote is not binding.
     let binds =
         matches!(arrived.call, Call::Append | Call::Heartbeat | Call::Vote | Call::Transfer | Call::SnapshotFinish);
     if binds && !node.is_introduced(from) {
@@ -212,12 +212,12 @@ async fn serve_member(node: Arc<Node>, raft: &RaftNode, arrived: Arrived) -> Res
             let you_acknowledged = node.storage.recollections.of(from);
             let mut own = node.own_status();
             if !node.is_introduced(from) {
-                // It tells what it remembered before this one began, first.
+                // The caller must not record a new position before this node's rollback check with it.
                 own.leads_up_to = None;
             }
             Ok(encode(&PeerStatus { you_were_removed: removed, you_acknowledged, ..own }))
         }
-        // Not taken at its word: it only has this node ask now rather than within a second.
+        // The notification is not trusted; it only triggers the status exchange early.
         Call::Removed => {
             gossip::ask_all(&node);
             Ok(encode(&()))

@@ -1,27 +1,25 @@
-//! Who may run queries at the same time.
+//! Limits the number of concurrent queries.
 //!
-//! A query runs on a thread for blocking work, and there are more askers than the disk and the cores serve at once. Each
-//! kind of query has places of its own, so that many of one kind wait for one another and not the others for them. With
-//! one row of places for all, a user with as many long listings open as there are places has the leader's jobs and
-//! everybody's `/stat` wait behind them.
+//! Queries run on blocking threads, and can outnumber what the disk and the cores can serve. Each kind of query has its
+//! own slots. With shared slots, one user's long listings could block the leader's jobs and every `/stat`.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// What a query is for.
+/// Selects the slots that a query uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QueryKind {
-    /// It reads a few rows, whoever asks.
+    /// Reads a few rows.
     Point,
-    /// It reads thousands of rows: a page of a list, what is owed.
+    /// Reads thousands of rows, such as a page of a listing or the pending repairs.
     Listing,
-    /// The leader's own: what is to be repaired, who is down.
+    /// Belongs to a background job of the leader, such as repair or failure detection.
     Job,
 }
 
 const POINTS: usize = 64;
-/// There are few jobs, each asks one thing at a time.
+/// There are few jobs, and each runs one query at a time.
 const JOBS: usize = 16;
 
 #[derive(Clone)]
@@ -37,19 +35,19 @@ impl Slots {
         Self { points: places(POINTS), listings: places(listings()), jobs: places(JOBS) }
     }
 
-    /// Waits for a place, in the order of arrival.
+    /// Waits for a slot, in order of arrival.
     pub(super) async fn take(&self, kind: QueryKind) -> Option<OwnedSemaphorePermit> {
         let places = match kind {
             QueryKind::Point => &self.points,
             QueryKind::Listing => &self.listings,
             QueryKind::Job => &self.jobs,
         };
-        // It is never closed.
+        // The semaphore is never closed.
         Arc::clone(places).acquire_owned().await.ok()
     }
 }
 
-/// Half of the cores: a listing computes most of the time, and the other half is for those who ask for little.
+/// Listings are CPU-bound, so they get half of the cores and leave the rest to small queries.
 fn listings() -> usize {
     if ringmaster_platform::host::is_simulated() {
         return 2;

@@ -1,4 +1,4 @@
-//! From a data directory to a running node.
+//! Starts a node from its data directory.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -45,16 +45,16 @@ use ringmaster_telemetry::{Histogram, exponential_buckets};
 /// How often a node that waits for others says so in its log.
 const REMIND: Duration = Duration::from_secs(10);
 
-/// The two queues whose ends are in the node and in its tasks.
+/// The receiving ends of the node's queues, for its tasks.
 struct Queues {
     proposals: mpsc::Receiver<Submission>,
     reads: mpsc::Receiver<ReadWaiter>,
 }
 
-/// Opens what the node has, and begins. It returns before the cluster has formed.
+/// Opens the stores and starts the node. Returns before the cluster has formed.
 ///
 /// # Errors
-/// When the settings make no sense, or what the node has cannot be opened.
+/// When the settings are invalid, or the stores cannot be opened.
 pub(crate) async fn start(
     setup: Setup,
     service: Arc<dyn PeerService>,
@@ -172,11 +172,11 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
         members: node.settings.members.clone(),
         peers: Arc::clone(&node.environment.peers),
     };
-    // It may wait for long, and is seen meanwhile.
+    // Publish a status first, because formation may take a long time.
     super::free_space::measure(&node);
     node.publish_status();
     wait_for_cluster(&node, &forming).await?;
-    // It has no vote and acknowledges nothing before.
+    // The node must not vote or acknowledge anything before this check.
     if !rollback::may_take_part(&node).await {
         return Ok(());
     }
@@ -195,7 +195,7 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
             raft = open_raft(&node) => break raft?,
         }
     };
-    // Set once, here.
+    // This cannot fail, because nothing else sets the cell.
     drop(node.raft.set(raft.clone()));
     if forming.is_first() && !node.settings.join && node.storage.log.is_pristine() {
         begin(&node, &forming, &raft).await?;
@@ -213,7 +213,7 @@ async fn run(node: Arc<Node>, queues: Queues) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns when this node knows its cluster, by its own word where it is the first member, else by another's.
+/// Returns when this node has a cluster id. The first member generates it; the others receive it.
 async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result<()> {
     let mut reminded: Option<tokio::time::Instant> = None;
     while node.identity.cluster_id().is_none() {
@@ -226,7 +226,8 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
                 let (id, saver) = (ClusterId(node.environment.clock.random_u128()), Arc::clone(node));
                 let save = move || {
                     saver.identity.change(|identity| match &identity.cluster {
-                        // It must not form that one a second time.
+                        // Another node has formed a cluster with this one meanwhile, which must not be initialized
+                        // twice.
                         Some(formed) => Err(format!(
                             "node {} was initialized for cluster {} while it was forming its own: use the same \
                              [[cluster.members]] in the configurations of all members, move its data_dir aside and \
@@ -258,7 +259,7 @@ async fn wait_for_cluster(node: &Arc<Node>, forming: &Forming) -> anyhow::Result
     Ok(())
 }
 
-/// Tells all members, then gives Raft its first entry. Done again after a crash, it comes to the same.
+/// Sends the cluster id to all members, and then initializes Raft. Safe to repeat after a crash.
 async fn begin(node: &Arc<Node>, forming: &Forming, raft: &RaftNode) -> anyhow::Result<()> {
     let id = node.identity.cluster_id().context("the cluster id has not been stored")?;
     loop {
@@ -329,7 +330,7 @@ async fn open_raft(node: &Arc<Node>) -> anyhow::Result<RaftNode> {
     raft.with_context(|| format!("cannot start consensus on {}", node.identity.path().display()))
 }
 
-/// The node, as its transport may ask it.
+/// Returns the transport's weak reference to the node, for rollback checks.
 fn introduction(node: &Arc<Node>) -> Weak<dyn Introduction> {
     let node: Arc<dyn Introduction> = Arc::clone(node) as _;
     Arc::downgrade(&node)
@@ -340,20 +341,20 @@ fn config(tuning: &Tuning, cluster_name: &str) -> anyhow::Result<Config> {
     let config = Config {
         cluster_name: cluster_name.to_owned(),
         heartbeat_interval: ms(tuning.heartbeat),
-        // Openraft waits for the leader's lease, which is its largest timeout, and then for a timeout: half of each makes
-        // the silence before an election what the tuning says.
+        // openraft waits for the leader's lease, which equals its maximum timeout, and then for an election timeout.
+        // Halving both gives the configured total.
         election_timeout_min: ms(tuning.election_min / 2),
         election_timeout_max: ms(tuning.election_max / 2),
         enable_pre_vote: Some(true),
-        // A leader that hears no majority falls silent for a while, again and again, so that nodes which hear it and which
-        // it does not hear stop waiting for it. A cut in one direction would otherwise keep a useless leader in place.
+        // A leader without a quorum periodically pauses its heartbeats, so that followers that still receive them start
+        // an election. A one-way partition would otherwise keep a useless leader in place.
         quorum_loss_probe_interval: Some(ms(tuning.election_max) * 2),
         // By default a restarted leader campaigns at once and without a pre-vote, which would depose its successor.
         enable_leader_restore: Some(false),
         // Safety depends on this setting. A follower that has lost entries has also lost votes, so it must stop (`rollback.rs`).
         allow_log_reversion: Some(false),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(tuning.snapshot_after),
-        // See `log/length.rs`.
+        // See `log/retention.rs`.
         max_in_snapshot_log_to_keep: u64::MAX,
         // `transport/pipeline.rs` asks for an entry as soon as the log has it.
         broadcast_submitted_on_append: Some(true),

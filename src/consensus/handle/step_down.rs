@@ -1,11 +1,11 @@
-//! Slow-disk step-down: a leader whose disk crawls lets another node lead.
+//! A leader with a slow disk transfers its leadership.
 //!
-//! Commits wait for the quicker half of the disks, so one slow disk costs little while all nodes are up. But a leader's
-//! disk also holds up its own snapshots and votes, and with one follower gone every commit waits for it. A disk that
-//! takes a fifth of a second for what others do in milliseconds is on its way out.
+//! Commits wait only for the fastest quorum, so one slow disk costs little while all nodes are up. But the leader's
+//! disk also delays its snapshots and votes, and with one follower down it delays every commit. A disk that needs 200
+//! ms where others need a few is probably failing.
 //!
-//! Leadership goes only to a node whose own word says that its disk is clearly better: where all crawl, as on one
-//! overloaded machine, handing it round would cost outages and better nothing.
+//! The successor must report a clearly faster disk. If all disks are slow, as on one overloaded machine, transfers
+//! would only cause outages.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,18 +22,19 @@ use super::transfer;
 use ringmaster_domain::NodeId;
 use ringmaster_types::simulation::tuned;
 
-/// For how many looks in a row, a second apart, it must crawl. Eyeballed: a burst of write-back is over by then.
+/// The disk must be slow in this many consecutive checks, a second apart. This is estimated to outlast a burst of
+/// write-back.
 const LOOKS: u32 = 3;
-/// With fewer syncs in the last seconds a slow one may be chance.
+/// With fewer recent syncs, a slow median may be an outlier.
 const LEAST_SYNCS: usize = 3;
 /// One sync that takes this long is enough: the disk hangs.
 const HANGS: Duration = Duration::from_secs(2);
-/// Between two attempts, so that a wrong guess costs one short outage a minute at most.
+/// The time between attempts, so that a wrong decision costs at most one short outage a minute.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The successor's syncs take this part of ours at most.
+/// The successor's syncs must be at least this many times faster.
 const CLEARLY: u32 = 4;
 
-/// What the leader has seen of its own disk.
+/// Watches the sync latency of the leader's own disk.
 #[derive(Default)]
 pub(super) struct StepDown {
     crawling: u32,
@@ -42,7 +43,7 @@ pub(super) struct StepDown {
 }
 
 impl StepDown {
-    /// Looks once. To be called about once a second.
+    /// Checks the disk, and transfers leadership if necessary. Call this about once a second.
     pub(super) fn look(&mut self, node: &Arc<Node>, raft: &RaftNode) {
         let bound = node.settings.tuning.slow_sync;
         let sure = |pace: &SyncPace| pace.syncs >= LEAST_SYNCS || pace.median >= HANGS;
@@ -76,7 +77,7 @@ impl StepDown {
         let (node, raft) = (Arc::clone(node), raft.clone());
         node.environment.tasks.clone().spawn(async move {
             match transfer::hand_over(&node, &raft, Some(to), StepDownReason::SlowDisk).await {
-                // Told with the other changes of the leadership.
+                // `succession.rs` logs the change of leader at a higher level.
                 Ok(leader) => tracing::debug!(
                     sync = ?median,
                     to = leader,

@@ -1,4 +1,4 @@
-//! The way into the log: what waits to be taken into an entry, and the leadership under which this node stamps it.
+//! The queue of proposals for the log, and the leadership under which this node stamps them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use super::super::published::Published;
 use super::super::types::LeaderId;
 use ringmaster_domain::{Admitted, ClusterTime};
 
-/// Proposals that wait to be taken. Their callers wait with them, so this is also a limit on callers.
+/// Maximum number of queued proposals. Each has a waiting caller, so this also limits callers.
 const MAX_WAITING: usize = 4096;
 
 /// A leadership that has begun.
@@ -30,30 +30,30 @@ impl Leadership {
     }
 }
 
-/// What came of one attempt to have a proposal in the log, and applied.
+/// The outcome of one attempt to commit and apply a proposal.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ProposeOutcome {
-    /// The state machine's encoded answer.
+    /// The state machine's encoded response.
     Answer(Bytes),
-    /// It is not in the log.
+    /// The proposal is not in the log.
     NotLeader(String),
-    /// It may be in the log.
+    /// The proposal may be in the log.
     Unknown(String),
-    /// It is not in the log and never will be.
+    /// The proposal is not in the log, and a retry would be refused too.
     Refused(String),
-    /// It is not in the log, and is not taken while the disks are nearly full.
+    /// The proposal is not in the log, and is refused while the disks are nearly full.
     Full(String),
 }
 
-/// What becomes of a proposal that was taken into an entry. Without an answer it is unknown.
+/// Receives the outcome of a proposal that is in an entry. If the sender is dropped, the outcome is unknown.
 pub(crate) type Answered = oneshot::Receiver<ProposeOutcome>;
 
 /// A proposal on its way into the log.
 pub(crate) struct Submission {
     pub proposal: Bytes,
     pub admitted: Admitted,
-    /// Used when it is taken into an entry, and not before: where this is dropped, it is not in the log. Whoever closes the
-    /// other end has it left out.
+    /// Signalled when the proposal is added to an entry. If this is dropped instead, the proposal is not in the log.
+    /// Closing the receiver withdraws the proposal.
     pub taken: Option<oneshot::Sender<Answered>>,
 }
 
@@ -64,7 +64,7 @@ pub(crate) struct Submissions {
 }
 
 impl Submissions {
-    /// With the other end of the queue.
+    /// Also returns the receiving end of the queue.
     pub(crate) fn new() -> (Self, mpsc::Receiver<Submission>) {
         let (queue, waiting) = mpsc::channel(MAX_WAITING);
         (Self { queue, leadership: Published::new(None) }, waiting)
@@ -80,7 +80,7 @@ impl Submissions {
         self.leadership.get().is_some()
     }
 
-    /// Whoever waits for a change of it.
+    /// The published leadership, for waiting on changes.
     pub(crate) const fn published(&self) -> &Published<Option<Leadership>> {
         &self.leadership
     }
@@ -90,10 +90,10 @@ impl Submissions {
         (self.queue.max_capacity() - self.queue.capacity()) as u64
     }
 
-    /// Puts a proposal in the queue, and tells when it is taken.
+    /// Queues a proposal. The returned receiver completes when it is added to an entry.
     pub(crate) async fn submit(&self, proposal: Bytes, admitted: Admitted) -> oneshot::Receiver<Answered> {
         let (taken, is_taken) = oneshot::channel();
-        // Where this node is stopping, it is dropped, which says the same.
+        // If this node is stopping, the proposal is dropped, which tells the caller that it is not in the log.
         drop(self.queue.send(Submission { proposal, admitted, taken: Some(taken) }).await);
         is_taken
     }

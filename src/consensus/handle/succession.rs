@@ -1,5 +1,5 @@
-//! Noticing that somebody else leads than before: one line in the log, with its reason, and one count (`journal.rs`). It goes
-//! by the verdict that everything else goes by (`leaders.rs`).
+//! Logs and counts each change of leader, with its reason (`journal.rs`), based on the published leader status
+//! (`leaders.rs`).
 
 use std::time::Duration;
 
@@ -10,11 +10,12 @@ use super::journal::Pages;
 use super::leaders::Leader;
 use super::node::Node;
 
-/// A leader that was to go and is gone after this time went for that reason. A little more than a hand-over may take.
+/// A step-down within this time of a planned transfer is attributed to that transfer. Slightly longer than the
+/// transfer's timeout.
 const INTENDED: Duration = Duration::from_secs(4);
 
 impl Node {
-    /// Notes who leads now. To be called at each change of the verdict.
+    /// Records the current leader. Call this whenever the leader status changes.
     pub(super) fn note_leader(&self) {
         let Some(metrics) = self.raft_metrics() else { return };
         let verdict = self.leaders.leader();
@@ -26,7 +27,7 @@ impl Node {
         };
         let mut pages = self.journal.pages();
         let before = pages.leader;
-        // By the node alone: the term rises a moment before the verdict falls.
+        // Compare only the node ids, because the term rises shortly before the status changes.
         if now.map(|(leader, _)| leader) == before.map(|(leader, _)| leader) {
             return;
         }

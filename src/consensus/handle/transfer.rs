@@ -1,4 +1,4 @@
-//! Handing over leadership.
+//! Leadership transfer.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,10 +14,11 @@ use super::node::Node;
 
 /// How long a successor may take to be elected.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(3);
-/// Nobody leads who lacks more entries: they would have to arrive first. Eyeballed: a tenth of a second's worth.
+/// A successor may lack at most this many entries, because it must receive them first. They take an estimated tenth of
+/// a second.
 pub(super) const CAUGHT_UP: u64 = 1_000;
 
-/// Hands over to the most caught-up voter, where this node leads.
+/// Transfers leadership to the most caught-up voter, if this node leads.
 pub(super) async fn leave(node: &Arc<Node>) -> anyhow::Result<()> {
     let Some(raft) = node.raft.get() else { return Ok(()) };
     if !node.submissions.leads() {
@@ -26,12 +27,12 @@ pub(super) async fn leave(node: &Arc<Node>) -> anyhow::Result<()> {
     hand_over(node, raft, None, StepDownReason::Shutdown).await.map(drop)
 }
 
-/// Hands over to a voter, the most caught-up one where none is named, and returns when another node leads: the voter, or
-/// whoever was elected where it did not take it.
+/// Transfers leadership to `to`, or by default to the most caught-up voter. Returns the new leader, which may be a
+/// different node.
 ///
 /// # Errors
-/// When nobody can take it, or nobody took it in time. A voter that lacks much of the log is refused: nothing would be
-/// written until it has it, or until another one was elected.
+/// When there is no successor, or none takes over in time. A lagging voter is refused, because writes would stall until
+/// it catches up or another node is elected.
 pub(super) async fn hand_over(
     node: &Arc<Node>,
     raft: &RaftNode,
@@ -74,7 +75,7 @@ pub(super) fn is_voter(raft: &RaftNode, id: u64) -> bool {
     raft.metrics().borrow_watched().membership_config.voter_ids().any(|voter| voter == id)
 }
 
-/// Whether a member has answered this leader of late.
+/// Whether a member has recently responded to this leader.
 pub(super) fn hears(node: &Node, raft: &RaftNode, id: u64) -> bool {
     let receiver = raft.metrics();
     let metrics = receiver.borrow_watched();

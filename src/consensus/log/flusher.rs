@@ -1,9 +1,8 @@
 //! The one thread that syncs the log.
 //!
-//! It takes everything that waits, syncs once, and tells all of them; what arrives during that sync makes up the next
-//! round. So the number of syncs follows the speed of the disk and not the number of writers, and a lone writer waits
-//! for no timer. One thread rather than a pool: syncs of one file queue up in the kernel anyway, and with one thread
-//! the order of completions is the order of requests.
+//! Each round syncs once for all waiting requests; requests that arrive meanwhile form the next round. The number of
+//! syncs thus depends on the disk's speed and not on the number of writers, and a single writer waits for no timer. One
+//! thread suffices because the kernel serializes syncs of a file, and it completes requests in order.
 //!
 //! A sync that failed is never tried again: the kernel may have dropped the dirty pages and would report success for
 //! data that is gone. The process ends instead.
@@ -37,7 +36,6 @@ pub(super) struct Flusher {
     thread: Option<JoinHandle<()>>,
 }
 
-/// What a flusher is started with.
 pub(super) struct FlusherOptions {
     /// A test switch: every sync takes this much longer.
     pub sync_delay: Option<Duration>,
@@ -46,9 +44,8 @@ pub(super) struct FlusherOptions {
 
 struct Shared {
     queue: Mutex<Queue>,
-    /// Wakes the thread.
     arrived: Condvar,
-    /// Wakes the task, where there is one.
+    /// Used only in the simulator.
     arrived_for_task: Notify,
     syncs: AtomicU64,
     /// One more than the last entry that was appended by this process and synced.
@@ -59,13 +56,13 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    /// One for each append or vote that openraft has under way, which bounds it.
+    /// Bounded by the number of appends and votes that openraft has in flight.
     waiting: Vec<Waiter>,
     closed: bool,
 }
 
 enum Waiter {
-    /// With the last entry of it.
+    /// Carries the index of the last appended entry.
     Append(IoFlushed, Option<u64>),
     Vote(oneshot::Sender<io::Result<()>>),
 }
@@ -79,7 +76,7 @@ impl Waiter {
                 }
                 callback.io_completed(result);
             }
-            // Nobody waits any more when the node is being stopped.
+            // The receiver is gone if the node is stopping.
             Self::Vote(sender) => drop(sender.send(result)),
         }
     }
@@ -114,12 +111,12 @@ impl Flusher {
         if Bug::NoAppendSync.is_injected() { waiter.complete(&self.shared, Ok(())) } else { self.enqueue(waiter) }
     }
 
-    /// The last entry that is on the disk, of those that this process has appended.
+    /// The last entry that this process has appended and synced.
     pub(super) fn synced_upto(&self) -> Option<u64> {
         self.shared.synced.load(Ordering::Relaxed).checked_sub(1)
     }
 
-    /// What came after `last` is cut off, durably, and nothing is appended meanwhile.
+    /// Records that the entries after `last` were durably truncated. No append may be in progress.
     pub(super) fn cut(&self, last: Option<u64>) {
         self.shared.synced.fetch_min(last.map_or(0, |last| last + 1), Ordering::Relaxed);
     }
@@ -135,7 +132,7 @@ impl Flusher {
         self.shared.syncs.load(Ordering::Relaxed)
     }
 
-    /// How long syncs took in the last seconds, nothing where there were none.
+    /// The latency of recent syncs, or `None` if there were none.
     pub(super) fn pace(&self) -> Option<SyncPace> {
         self.shared.pace.of_late(Instant::now())
     }
@@ -174,7 +171,7 @@ impl Shared {
     }
 }
 
-/// What a round of either kind does before and after its sync.
+/// The bookkeeping around each sync, common to the thread and the simulator's task.
 struct SyncRounds {
     shared: Arc<Shared>,
     failure: Option<String>,
@@ -242,7 +239,7 @@ async fn in_task(mut rounds: SyncRounds, sync: SyncLog) {
             if closed {
                 return;
             }
-            // A call that came since is remembered.
+            // `Notify` stores a notification that arrived after the check.
             shared.arrived_for_task.notified().await;
             continue;
         }

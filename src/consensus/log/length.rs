@@ -1,32 +1,32 @@
-//! How much of the log stays once a snapshot covers it.
+//! Retention of log entries that a snapshot covers.
 //!
-//! A node that was away gets the entries that it lacks as long as there are any, and the whole state otherwise. Openraft
-//! counts entries, which says little: one may hold a single small change or a megabyte of them. So it is told to keep all,
-//! and once a second what is too long ago or too many bytes back is purged.
+//! A returning node receives its missing entries if they still exist, and otherwise the whole state. openraft retains
+//! entries by count, but an entry may hold one small change or a megabyte. It is therefore configured to keep
+//! everything, and the node purges by age and size once a second.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What stays of the log, at the most, whatever snapshots cover.
+/// Limits on the retention of log entries that a snapshot covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeepLog {
-    /// Bytes of entries.
+    /// Maximum total size of the entries.
     pub bytes: u64,
-    /// For how long.
+    /// Maximum age of an entry.
     pub time: Duration,
 }
 
 impl KeepLog {
-    /// All that a snapshot covers goes.
+    /// Purges every entry that a snapshot covers.
     pub const NOTHING: Self = Self { bytes: 0, time: Duration::ZERO };
 }
 
-/// Where the log ended at earlier moments.
+/// Samples of the log's last index and size over time.
 #[derive(Default)]
 pub(super) struct Milestones {
-    /// The oldest first. One a second, and none that is older than what is kept.
+    /// About one per second, oldest first. Expired milestones are removed.
     passed: VecDeque<Milestone>,
 }
 
@@ -34,24 +34,24 @@ pub(super) struct Milestones {
 struct Milestone {
     /// The last entry.
     index: u64,
-    /// Bytes of all entries up to it, counted from some entry on.
+    /// The cumulative size of the entries up to `index`, from an arbitrary origin.
     bytes: u64,
     at: Instant,
 }
 
 impl Milestones {
-    /// Notes where the log ends, and up to how many bytes.
+    /// Records the log's last index and cumulative size.
     pub(super) fn pass(&mut self, index: u64, bytes: u64, at: Instant) {
         if self.passed.back().is_none_or(|last| last.index != index) {
             self.passed.push_back(Milestone { index, bytes, at });
         }
     }
 
-    /// The last entry that is not to be kept, where the log has `bytes` by now. What is before it is forgotten.
+    /// Returns the last entry outside `retention`, given the current cumulative size, and drops earlier milestones.
     pub(super) fn outlived(&mut self, bytes: u64, now: Instant, keep: KeepLog) -> Option<u64> {
         let is_over = |passed: &Milestone| bytes - passed.bytes >= keep.bytes || now - passed.at >= keep.time;
         let over = self.passed.partition_point(is_over);
-        // The last of them stays: it is asked for until a snapshot covers it.
+        // Keep the last expired milestone, because it is needed until a snapshot covers it.
         self.passed.drain(..over.saturating_sub(1));
         self.passed.front().filter(|_| over > 0).map(|passed| passed.index)
     }

@@ -1,18 +1,17 @@
-//! What the log lies on: RocksDB (`on_disk`), or its stand-in in the simulator (`model`).
+//! The interface to the log's storage engine: RocksDB (`on_disk`), or its stand-in in the simulator (`model`).
 //!
-//! A medium keeps rows and knows nothing of what is in them. It promises this: a batch is written whole or not at all;
-//! batches become durable in the order in which they were written; after a sync, everything that was written before it
-//! began is durable. A power cut leaves what was synced, and of the rest a prefix.
+//! A backend stores opaque rows. Batches are atomic and become durable in the order in which they were written. A sync
+//! makes all earlier writes durable. A power failure leaves the synced batches and a prefix of the rest.
 
 use std::ops::Range;
 
-/// The marks beside the entries. Each is one key.
+/// The metadata stored beside the entries, each under one key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Mark {
     Vote,
     Purged,
     Committed,
-    /// What other members have acknowledged to this one.
+    /// The positions that other members have acknowledged to this node.
     Recollections,
 }
 
@@ -37,7 +36,7 @@ pub(crate) struct Batch {
 #[derive(Clone, Debug)]
 pub(super) enum Step {
     Put(u64, Vec<u8>),
-    /// The entries of a range go.
+    /// Deletes the entries in a range.
     Delete(Range<u64>),
     SetMark(Mark, Vec<u8>),
 }
@@ -55,30 +54,30 @@ impl Batch {
         self.steps.push(Step::SetMark(mark, record));
     }
 
-    /// Bytes of the entries in it, with their keys.
+    /// The size of the batch's entries, including their keys.
     pub(super) fn entry_bytes(&self) -> u64 {
         let size = |step: &Step| if let Step::Put(_, record) = step { record.len() + size_of::<u64>() } else { 0 };
         self.steps.iter().map(size).sum::<usize>() as u64
     }
 }
 
-/// Looks at a row, the index first; false ends the scan, an error is one about this row.
+/// Receives the index and record of each entry. Returns false to end the scan, or an error about that entry.
 pub(super) type Look<'a> = dyn FnMut(u64, &[u8]) -> Result<bool, String> + 'a;
 
-/// Keeps the rows of one log. Errors are sentences for people.
+/// Stores the rows of one log. Errors are messages for the operator.
 pub(super) trait Medium: Send + Sync + 'static {
-    /// Writes without a sync. What is written can be read from then on.
+    /// Writes without a sync. The batch is readable immediately.
     fn write(&self, batch: Batch) -> Result<(), String>;
 
     fn mark(&self, mark: Mark) -> Result<Option<Vec<u8>>, String>;
 
-    /// The entries of a range in their order, all of one moment.
+    /// Visits the entries of a range in order, in one consistent view.
     fn scan(&self, range: Range<u64>, look: &mut Look<'_>) -> Result<(), String>;
 
-    /// Gives back the room of entries below `end`, which were deleted, durably, before. A failure costs room only.
+    /// Frees the disk space of the entries below `end`, which must be durably deleted. A failure only wastes space.
     fn reclaim(&self, end: u64);
 
-    /// How often work in the background failed since the medium was opened.
+    /// The number of failed background jobs since the backend was opened.
     fn background_errors(&self) -> u64;
 
     /// Blocks until everything that was written before the call is durable.

@@ -1,10 +1,9 @@
 //! The Raft log on disk: its entries, the vote, and the purged and committed positions.
 //!
-//! An append goes to RocksDB's write-ahead log without a sync and returns; the entries can be read from then on, so
-//! openraft sends them to followers while this node's own disk still works. One thread syncs for everybody, see
-//! `flusher`.
+//! An append returns after an unsynced write to RocksDB's write-ahead log. The entries are then readable, so openraft
+//! sends them to followers during the local sync. One thread syncs for all writers; see `flusher`.
 //!
-//! What it lies on is behind `medium`. All rows are sealed records (`records`), whatever keeps them.
+//! `backend` abstracts the storage engine. All rows are sealed records (`records`).
 
 mod discard;
 mod flusher;
@@ -58,24 +57,23 @@ use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::record::Message;
 use ringmaster_types::simulation::observe;
 
-/// What the log is opened with.
 pub(crate) struct LogOptions {
     pub dir: PathBuf,
-    /// For messages.
+    /// Used in error messages.
     pub node_id: u64,
     pub max_read_bytes: usize,
     pub sync_delay: Option<Duration>,
     pub stopper: Stopper,
-    /// Where it does what may block for long.
+    /// Runs the log's blocking work.
     pub tasks: Tasks,
 }
 
-/// The log. Cheap to clone; what it lies on closes with the last clone.
+/// The Raft log. Cheap to clone; the backend closes with the last clone.
 #[derive(Clone)]
 pub(crate) struct LogStore(Arc<Inner>);
 
 struct Inner {
-    // Declared before the medium, so that the thread has ended when that closes.
+    // Declared before the backend, so that the sync thread ends before the backend closes.
     flusher: Flusher,
     medium: Arc<dyn Medium>,
     ends: Mutex<Ends>,
@@ -88,23 +86,23 @@ struct Inner {
     appended_bytes: Arc<AtomicU64>,
 }
 
-/// Where the log ends on either side. Kept in memory, because openraft asks often.
+/// The log's bounds, vote and commit position. Cached in memory, because openraft reads them often.
 #[derive(Clone, Debug, Default)]
 struct Ends {
     purged: Option<LogId>,
     last: Option<LogId>,
     vote: Option<Vote>,
     committed: Option<LogId>,
-    /// What the mark says of that.
+    /// The value of `committed` that was last written to the disk.
     marked: Option<LogId>,
-    /// Where it began when it was empty: at 0, but in tests of openraft's.
+    /// The index of the first entry appended to the empty log. It is 0 except in openraft's test suite.
     begins: u64,
-    /// How often entries were purged or cut off, counted before they are gone.
+    /// Counts purges and truncations. Incremented before the entries are removed.
     cuts: u64,
 }
 
 impl Ends {
-    /// The first entry that is not purged, if there is one.
+    /// The first index that is not purged.
     fn first(&self) -> u64 {
         self.purged.map_or(self.begins, |id| id.index + 1)
     }
@@ -114,7 +112,7 @@ impl Ends {
         range.start.max(self.first())..range.end.min(self.next())
     }
 
-    /// The entry after the last.
+    /// The index after the last entry.
     fn next(&self) -> u64 {
         self.last.map_or(0, |id| id.index + 1).max(self.first())
     }
@@ -124,15 +122,15 @@ impl LogStore {
     /// Opens the log in RocksDB.
     ///
     /// # Errors
-    /// As [`Self::on`], and when RocksDB cannot be opened.
+    /// As [`Self::with_backend`], and when RocksDB cannot be opened.
     pub(crate) fn open(shared: &ringmaster_rocks::Shared, options: LogOptions) -> anyhow::Result<Self> {
         let damage = Damage::of(&options);
         let medium = open_medium(shared, &options.dir).map_err(|error| anyhow::anyhow!(damage.explain_open(&error)))?;
         Self::on(medium, options)
     }
 
-    /// Takes up the log on a medium, reads it once from end to end and checks every entry: damage that is found at the
-    /// start does no harm yet. How long the log is at the most follows from `Tuning::keep_log`.
+    /// Opens the log on a backend and verifies every entry, so that damage is found before it does harm.
+    /// `ConsensusTuning::keep_log` limits the log's length.
     ///
     /// # Errors
     /// When the log cannot be read or is damaged. Nothing is deleted or repaired then.
@@ -140,7 +138,7 @@ impl LogStore {
         let damage = Damage::of(&options);
         let Whole { ends, milestones, bytes } =
             reader::check_whole(&*medium).map_err(|what| anyhow::anyhow!(damage.explain(&what)))?;
-        // Weak, so that the medium closes with the log even where the flusher is a task that ends later.
+        // A weak reference, so that the backend closes with the log even if the flusher is a task that ends later.
         let weak = Arc::downgrade(&medium);
         let sync = move || match weak.upgrade() {
             Some(medium) if !is_injected(InjectedBug::NoLogSync) => medium.sync(),
@@ -179,28 +177,28 @@ impl LogStore {
         self.0.flusher.syncs()
     }
 
-    /// How long syncs took in the last seconds, nothing where there were none.
+    /// The latency of recent syncs, or `None` if there were none.
     pub(crate) fn sync_pace(&self) -> Option<SyncPace> {
         self.0.flusher.pace()
     }
 
-    /// How long each sync took since it was opened, in seconds.
+    /// The durations of all syncs since the log was opened, in seconds.
     pub(crate) fn sync_seconds(&self) -> Histogram {
         self.0.flusher.durations()
     }
 
-    /// How many bytes of entries were here when it was opened, and were appended since.
+    /// The bytes of entries that the log had when it was opened, plus those appended since.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.0.appended_bytes.load(Ordering::Relaxed)
     }
 
-    /// The counter of that.
+    /// The shared counter behind `appended_bytes`.
     pub(crate) fn appended(&self) -> Arc<AtomicU64> {
         Arc::clone(&self.0.appended_bytes)
     }
 
-    /// The last entry that is not to be kept any longer, for its age or for what came after it. Asked once a second, which is
-    /// how closely the age of entries is known.
+    /// The last entry outside the retention limits on age and size. Call this once a second; the calls determine how
+    /// precisely ages are known.
     pub(crate) fn outlived(&self, keep: KeepLog) -> Option<u64> {
         let (bytes, now) = (self.appended_bytes(), Instant::now());
         let mut milestones = self.0.milestones.lock();
@@ -215,10 +213,10 @@ impl LogStore {
         self.ends().committed
     }
 
-    /// Returns once there is an entry behind `last`.
+    /// Returns once the log has an entry after `last`.
     pub(crate) async fn grows_beyond(&self, last: Option<LogId>) {
         loop {
-            // Made before the look, so that no append falls between the two.
+            // Subscribe before checking, so that no append is missed.
             let grown = self.0.grown.notified();
             if self.ends().last > last {
                 return;
@@ -227,19 +225,18 @@ impl LogStore {
         }
     }
 
-    /// Where the log was last purged.
+    /// The index of the last purged entry.
     pub(crate) fn purged_index(&self) -> Option<u64> {
         self.ends().purged.map(|id| id.index)
     }
 
-    /// The last entry, also where it is purged.
+    /// The index of the last entry, even if it is purged.
     pub(crate) fn last_index(&self) -> Option<u64> {
         let ends = self.ends();
         ends.last.or(ends.purged).map(|id| id.index)
     }
 
-    /// The vote and the last entry, as a point that this node may have acknowledged. Where it was synced is not looked at:
-    /// it has no less than this.
+    /// The vote and the last entry, synced or not, for comparison with this node's acknowledgements.
     pub(crate) fn held(&self) -> Acknowledged {
         let ends = self.ends();
         let index = ends.last.or(ends.purged).map(|id| id.index);
@@ -248,16 +245,17 @@ impl LogStore {
             .map_or(Acknowledged { index, ..Acknowledged::default() }, |vote| Acknowledged::new(vote, index))
     }
 
-    /// Where this node, `own`, was made leader by its last vote: what it counts itself for, which is what it has synced.
+    /// If the last vote elected this node, `own`, returns the synced position up to which it counts itself towards the
+    /// quorum.
     pub(crate) fn leads_up_to(&self, own: NodeId) -> Option<Acknowledged> {
         let vote = self.ends().vote.filter(|vote| vote.committed && vote.leader_id.node_id == own.0)?;
         Some(Acknowledged::new(&vote, self.0.flusher.synced_upto()))
     }
 
-    /// What was last written down of the others.
+    /// Reads the stored acknowledgements of the other members.
     ///
     /// # Errors
-    /// When it is damaged.
+    /// When the record is damaged.
     pub(crate) fn recollections(&self) -> anyhow::Result<BTreeMap<NodeId, Acknowledged>> {
         let record = read_mark::<RecollectionsRecord>(&*self.0.medium, Mark::Recollections);
         let record = record.map_err(|what| anyhow::anyhow!(self.0.damage.explain(&what)))?;
@@ -270,7 +268,8 @@ impl LogStore {
             .collect())
     }
 
-    /// Not synced on its own: it is there after the next sync of what is appended, and after any end of the process.
+    /// Writes without a sync. The record survives a crash of the process, and becomes durable with the next sync of the
+    /// log.
     ///
     /// # Errors
     /// When the disk fails.
@@ -345,8 +344,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// It is written with the next entries: the mark only saves work at the next start. It may be older than what was committed
-    /// then. The state knows what it has applied, and the leader of the day says how far to go.
+    /// The commit mark is written with the next append, because it only saves work at startup. A stale mark is
+    /// harmless: the state stores its applied index, and the leader sends the commit index.
     async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         self.set_ends(|ends| ends.committed = committed);
         Ok(())
@@ -394,11 +393,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
-    /// Synced, though whatever is appended next would sync it as well: what comes next may be a snapshot instead, which
-    /// is installed durably and not by way of this log. If a power cut then took the truncation, entries that contradict
-    /// the state would be back, and this node could not start any more. It is rare: a leader has changed.
+    /// Syncs immediately, because the next step may be to install a snapshot, which does not sync this log. If a power
+    /// failure then undid the truncation, the log would contradict the state and the node could not start. Truncations
+    /// are rare: they follow a change of leader.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        // Before the entries are gone, so that no reader takes their absence for damage.
+        // Update the positions first, so that no reader mistakes the missing entries for damage.
         self.set_ends(|ends| {
             let cut = last.or(ends.purged);
             if ends.last.map(|id| id.index) > cut.map(|id| id.index) {
@@ -432,12 +431,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         batch.set_mark(Mark::Purged, record());
         batch.delete(0..end);
         self.write(batch)?;
-        // Not before the mark is on the disk: the medium may delete whole files, durably and at once, and a log whose
-        // entries are gone and whose mark is old is a damaged one.
+        // Sync the mark before reclaiming space. The backend may delete files durably, and missing entries above an old
+        // mark count as damage.
         self.sync(Bug::NoPurgeSync, || Claim::Mark(Mark::Purged, record())).await?;
-        // It may delete many files and sync what it has done, so not on Raft's thread. Waited for all the same: nothing
-        // must hold the medium open that whoever closes the log does not know of. Room that a node which ends does not get
-        // back comes with its next purge.
+        // Reclaiming may delete many files and sync, so it runs off Raft's thread. It is awaited so that no detached
+        // task keeps the backend open. If the node stops first, the next purge reclaims the space.
         let medium = Arc::clone(&self.0.medium);
         let _ = self.0.tasks.blocking(move || medium.reclaim(end)).await;
         RarePath::LogPurged.reached();
@@ -445,7 +443,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 }
 
-/// What a damaged log comes to: a message that says what to do, and the end of the process.
+/// Explains damage of the log to the operator, and stops the process.
 struct Damage {
     dir: PathBuf,
     node_id: u64,
@@ -468,7 +466,7 @@ impl Damage {
         }
     }
 
-    /// Has the process end, and gives the error to hand to openraft, which stops on it.
+    /// Stops the process, and returns the error that makes openraft stop.
     fn report(&self, what: &str) -> io::Error {
         let message = self.explain(what);
         self.stopper.stop(message.clone());

@@ -21,7 +21,7 @@ const RECLAIMED: &str = "RECLAIMED";
 pub(super) struct Model {
     db: Database,
     dir: PathBuf,
-    /// As of the open. Later purges have deleted their entries in `db` as well.
+    /// The index in `RECLAIMED` when the log was opened. Later purges have deleted their entries in `db` as well.
     reclaimed: u64,
 }
 

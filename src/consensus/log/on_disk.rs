@@ -1,8 +1,7 @@
 //! The log in RocksDB.
 //!
-//! Key layout: `entries` has the big-endian index, so that order of keys is order of the log; `marks` has one key for
-//! each mark. A column family of their own keeps the marks, which are overwritten all the time, out of the way of
-//! entries, which are only ever added, cut off or purged.
+//! `entries` is keyed by the big-endian index, so keys sort in log order. `marks` has one key per mark. Marks are
+//! overwritten constantly, so they are kept apart from the entries, which are only appended, truncated or purged.
 
 use std::ops::Range;
 use std::path::Path;
@@ -16,7 +15,8 @@ use super::torn_tail::{self, Removed};
 const ENTRIES: &str = "entries";
 const MARKS: &str = "marks";
 
-/// Memtables of the log. Small: what is in them is also in the write-ahead log, and is read again at once or never.
+/// The total size of the log's memtables. It is small, because entries are also in the write-ahead log, and are read
+/// again immediately or never.
 const WRITE_BUFFERS: usize = 32 << 20;
 
 pub(super) struct OnDisk(DB);
@@ -25,7 +25,7 @@ impl OnDisk {
     /// Opens the log, and removes a torn tail if that is its only damage.
     ///
     /// # Errors
-    /// [`Damaged`], or the reason why the files cannot be read.
+    /// [`DamagedStoreError`], or the reason why the files cannot be read.
     pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path) -> anyhow::Result<Self> {
         let damaged = match Self::open_as_it_is(shared, dir) {
             Err(error) if error.is::<Damaged>() => error,
@@ -104,7 +104,7 @@ impl Medium for OnDisk {
     fn scan(&self, range: Range<u64>, look: &mut Look<'_>) -> Result<(), String> {
         let mut options = ReadOptions::default();
         options.set_verify_checksums(true);
-        // What is read from here was written long ago, and is read once: the cache is the state's.
+        // These entries are old and are read once, so leave the cache to the state.
         options.fill_cache(false);
         options.set_iterate_upper_bound(range.end.to_be_bytes());
         let from = range.start.to_be_bytes();
@@ -124,7 +124,7 @@ impl Medium for OnDisk {
         Ok(())
     }
 
-    /// Whole files go now rather than at their next compaction.
+    /// Deletes whole table files without waiting for a compaction.
     fn reclaim(&self, end: u64) {
         let last = end.saturating_sub(1).to_be_bytes();
         if let Err(error) = self.0.delete_file_in_range_cf(self.entries(), 0_u64.to_be_bytes(), last) {

@@ -1,4 +1,4 @@
-//! How long syncs of the log take, of late and in all.
+//! Measures the latency of the log's syncs.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -8,9 +8,9 @@ use tokio::time::Instant;
 
 use ringmaster_telemetry::{Histogram, exponential_buckets};
 
-/// What counts as "of late".
+/// The median covers the syncs within this time.
 const WINDOW: Duration = Duration::from_secs(10);
-/// Kept for the median. A disk that does more in the window is not slow.
+/// Samples kept for the median. A disk that completes more syncs within the window is not slow.
 const KEPT: usize = 64;
 
 /// Measures the syncs of one log.
@@ -21,13 +21,13 @@ pub(super) struct Pace {
 
 #[derive(Default)]
 struct Recent {
-    /// When each ended, and how long it took; the newest last.
+    /// The end time and duration of each sync, newest last.
     done: VecDeque<(Instant, Duration)>,
-    /// Since when one is under way.
+    /// The start of the sync in progress.
     begun: Option<Instant>,
 }
 
-/// The syncs of late.
+/// The median duration and the number of recent syncs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SyncPace {
     pub median: Duration,
@@ -61,8 +61,8 @@ impl Pace {
         self.all.clone()
     }
 
-    /// The syncs of the last seconds, nothing where there were none. One that is under way counts once it takes longer
-    /// than the median of the others: a disk that hangs ends no sync by which it could be known.
+    /// Returns the latency of recent syncs, or `None` if there were none. A sync in progress counts once it exceeds the
+    /// median of the others, because a hung disk never completes one.
     pub(super) fn of_late(&self, now: Instant) -> Option<SyncPace> {
         let recent = self.recent.lock();
         let fresh = recent.done.iter().filter(|(at, _)| now.saturating_duration_since(*at) < WINDOW);
@@ -79,7 +79,7 @@ impl Pace {
     }
 }
 
-/// The lower of the two in the middle, so that a single slow one among two does not count as the rule.
+/// Returns the lower median, so that one slow sync out of two does not count as typical.
 fn median(sorted: &[Duration]) -> Option<Duration> {
     sorted.get(sorted.len().checked_sub(1)? / 2).copied()
 }
@@ -104,7 +104,7 @@ mod tests {
         }
         assert_eq!(pace.of_late(now), Some(SyncPace { median: ms(5), syncs: 5 }));
         assert_eq!(pace.of_late(now + WINDOW), None, "nothing is known of late");
-        // A sync that does not end is all that is known in the end.
+        // Eventually the hung sync is the only sample.
         pace.begin(now);
         assert_eq!(
             pace.of_late(now + ms(2)),

@@ -1,4 +1,4 @@
-//! Reading the log: ranges for replication and apply, and the whole of it once at the start.
+//! Reads ranges of the log for replication and apply, and verifies the whole log at startup.
 
 use std::fmt::Debug;
 use std::io;
@@ -15,7 +15,7 @@ use super::length::Milestones;
 use super::medium::{Mark, Medium};
 use super::{Ends, LogStore, read_mark};
 
-/// In a log that was there before this process.
+/// The distance between milestones in the entries found at startup.
 const BETWEEN_MILESTONES: u64 = 1 << 20;
 
 impl RaftLogReader<TypeConfig> for LogStore {
@@ -31,13 +31,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(self.ends().vote)
     }
 
-    /// What one append to a follower carries.
+    /// Returns the entries for one append to a follower.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         self.fetch(start, end).await
     }
 
-    /// Reads in bounded pieces as the consumer goes on, so that replaying a long log at the start holds only one of
-    /// them in memory.
+    /// Reads bounded batches on demand, so that replaying a long log holds only one batch in memory.
     async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = Result<Entry, io::Error>> + OptionalSend
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
@@ -91,8 +90,8 @@ impl LogStore {
         self.read(start, end, self.0.max_read_bytes)
     }
 
-    /// The entries of `start..end` that there are, up to about `max_bytes` of them but at least one. All that should be
-    /// there are: a hole is damage, and this node must neither apply nor send what is behind it.
+    /// Reads the log's entries in `start..end`, up to about `max_bytes` but at least one. A gap is damage and stops the
+    /// node, which must neither apply nor send the entries after it.
     fn read(&self, start: u64, end: u64, max_bytes: usize) -> io::Result<Vec<Entry>> {
         loop {
             let ends = self.ends();
@@ -102,7 +101,7 @@ impl LogStore {
             }
             match read_due(&*self.0.medium, due, max_bytes) {
                 Ok(entries) => return Ok(entries),
-                // They were purged or cut off while they were read.
+                // The entries were purged or truncated during the read.
                 Err(_) if self.ends().cuts != ends.cuts => {}
                 Err(what) => return Err(self.0.damage.report(&what)),
             }
@@ -124,12 +123,12 @@ fn read_due(medium: &dyn Medium, due: Range<u64>, max_bytes: usize) -> Result<Ve
     if full || next >= end { Ok(entries) } else { Err(missing(next, end)) }
 }
 
-/// What was found when the whole log was read.
+/// The result of reading the whole log.
 pub(super) struct Whole {
     pub(super) ends: Ends,
-    /// A part of the log goes when newer entries take its room, whenever it was written: nobody knows.
+    /// These let old entries expire by size. Their true age is unknown, and counts from now.
     pub(super) milestones: Milestones,
-    /// Of all entries.
+    /// The total size of the entries.
     pub(super) bytes: u64,
 }
 
@@ -154,8 +153,8 @@ pub(super) fn check_whole(medium: &dyn Medium) -> Result<Whole, String> {
     Ok(Whole { ends, milestones, bytes })
 }
 
-/// Calls `take` with each entry of a range, which come after `previous`, and its size until it says stop. Gives the
-/// index after the last one that was sound.
+/// Passes each entry of a range and its size to `visit`, until that returns false. `previous` is the id before the
+/// range. Returns the index after the last valid entry.
 ///
 /// # Errors
 /// When an entry is damaged, or one is missing before another.

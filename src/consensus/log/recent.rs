@@ -1,5 +1,5 @@
-//! The last entries of the log, in memory: followers and the state machine ask for them right after they were appended, and
-//! would each have them found, checked and decoded again.
+//! Caches the last entries of the log. Replication and apply read them right after the append, and would otherwise each
+//! look them up, verify and decode them.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -9,15 +9,15 @@ use parking_lot::{Mutex, MutexGuard};
 use super::super::types::Entry;
 use ringmaster_types::simulation::tuned;
 
-/// As many bytes of entries as are kept: some thousand small ones, and two of the largest batches.
+/// Enough for a few thousand small entries, or two of the largest batches.
 const MAX_BYTES: usize = 4 << 20;
-/// Entries without a hole between them, up to the last one of the log.
+/// Consecutive entries, up to the last one of the log.
 #[derive(Default)]
 pub(super) struct Recent(Mutex<Kept>);
 
 #[derive(Default)]
 struct Kept {
-    /// Each with the size of its record.
+    /// Each entry with the size of its record.
     entries: VecDeque<(Entry, usize)>,
     bytes: usize,
 }
@@ -46,7 +46,8 @@ impl Recent {
         }
     }
 
-    /// The entries of a range, up to about `max_bytes` of them but at least one. Nothing where not all of them are here.
+    /// Returns the entries of a range, up to about `max_bytes` but at least one. Returns `None` unless the whole range
+    /// is cached.
     pub(super) fn read(&self, range: Range<u64>, max_bytes: usize) -> Option<Vec<Entry>> {
         let kept = self.lock();
         let (first, last) = (kept.entries.front()?.0.log_id.index, kept.entries.back()?.0.log_id.index);
@@ -96,7 +97,7 @@ mod tests {
         recent.cut(7);
         recent.append([entry(2, 7, 10)]);
         assert_eq!(found(&recent, 5..8, usize::MAX), Some(vec![(1, 5), (1, 6), (2, 7)]));
-        // After a snapshot the log goes on further up.
+        // After a snapshot, the log continues at a higher index.
         recent.append([entry(2, 20, 10)]);
         assert_eq!((found(&recent, 7..8, 9), found(&recent, 20..21, 9)), (None, Some(vec![(2, 20)])));
     }

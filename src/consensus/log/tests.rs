@@ -21,7 +21,7 @@ use super::medium::{Batch, Medium, Step};
 use super::on_disk::OnDisk;
 use super::{LogOptions, LogStore};
 
-/// Where a test's log lies: it is opened there again and again.
+/// The directory of a test's log, which can be reopened.
 struct Disk(tempfile::TempDir);
 
 impl Disk {
@@ -296,7 +296,7 @@ async fn damage_is_seen_by_whoever_reads_and_stops_the_node() {
     let cases = [
         (Step::Put(3, b"not a sealed record".to_vec()), "entry 3: "),
         (Step::Delete(3..4), "entries 3 to 3 are missing"),
-        // At either end of what is read nothing but the range tells that something is missing.
+        // At either end of a read, only the requested range reveals that entries are missing.
         (Step::Delete(0..4), "entries 2 to 3 are missing"),
         (Step::Delete(6..10), "entries 6 to 7 are missing"),
         (Step::Delete(0..10), "entries 2 to 7 are missing"),
@@ -307,7 +307,7 @@ async fn damage_is_seen_by_whoever_reads_and_stops_the_node() {
         fill(&mut log, 0..10).await;
         assert_eq!(log.try_get_log_entries(2..8).await.unwrap().len(), 6);
         log.0.medium.write(Batch { steps: vec![spoil] }).unwrap();
-        // As of entries from further behind.
+        // Empty the cache of recent entries, so that the read goes to the disk as it does for older ones.
         log.0.recent.cut(0);
         assert!(log.try_get_log_entries(2..8).await.is_err());
         assert_explains(&anyhow::Error::msg(stopper.message().unwrap()), disk.dir());
@@ -316,7 +316,6 @@ async fn damage_is_seen_by_whoever_reads_and_stops_the_node() {
     }
 }
 
-/// What a reader sees while entries go is no damage.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reader_that_is_overtaken_by_a_purge_or_a_truncation_is_no_damage() {
     let (disk, stopper) = (Disk::new(), Stopper::new());

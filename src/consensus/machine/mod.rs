@@ -12,15 +12,16 @@ pub(crate) use self::replicated::Replicated;
 
 use ringmaster_domain::{Admitted, ClusterId, ClusterTime, Fault, ReadStore, Schema, Store, Table, WallTime};
 
-/// The key in `Table::Meta` of the last full check. [`Machine::apply`] writes it for an entry that asks for one.
+/// The key in `Table::Meta` of the last full check. [`ReplicatedMachine::apply`] writes it for an entry that asks for
+/// one.
 pub(crate) const CHECK_KEY: &[u8] = b"raft.check";
 
-/// A replicated state machine. Every node that applies the same entries comes to the same rows and answers.
+/// A replicated state machine. Every node that applies the same entries gets the same rows and responses.
 pub(crate) trait Machine: Send + Sync + 'static {
-    /// What the leader has to know of a proposal before it goes into an entry.
+    /// Validates a proposal, and returns the properties that the leader needs to batch it.
     ///
     /// # Errors
-    /// When the bytes are no proposal, or one that a cluster with this schema does not take yet.
+    /// When the proposal is malformed or needs a newer schema.
     fn admit(&self, proposal: &[u8], schema: Schema) -> Result<Admitted, Fault>;
 
     /// A count that grows whenever this process applies a user's proposal. It is not part of the state.
@@ -28,10 +29,10 @@ pub(crate) trait Machine: Send + Sync + 'static {
         0
     }
 
-    /// The log entry for proposals that were admitted, with the leader's times in it.
+    /// Encodes admitted proposals as a log entry with the leader's timestamps.
     ///
     /// # Errors
-    /// When some bytes are no proposal.
+    /// When a proposal is malformed.
     fn stamp(
         &self,
         at: ClusterTime,
@@ -47,14 +48,13 @@ pub(crate) trait Machine: Send + Sync + 'static {
     /// The newest schema that this program knows.
     fn newest(&self) -> Schema;
 
-    /// The schema that the rows are of.
+    /// The schema of the stored rows.
     fn schema(&self, store: &dyn ReadStore) -> Result<Schema, Fault>;
 
-    /// The proposal that has the cluster rise to a schema.
+    /// Returns the proposal that upgrades the cluster to a schema.
     fn rise(&self, to: Schema) -> Vec<u8>;
 
-    /// Applies the proposals of one log entry, one after the other, and gives the encoded answer of each. A fault stops this
-    /// node.
+    /// Applies the proposals of one log entry in order, and returns their encoded responses. A fault stops this node.
     fn apply(&self, store: &mut dyn Store, index: u64, entry: &[u8]) -> Result<Vec<Vec<u8>>, Fault>;
 
     /// The part of a row's value that must be equal on all nodes, whichever release they run.
@@ -63,7 +63,7 @@ pub(crate) trait Machine: Send + Sync + 'static {
     }
 
     /// # Errors
-    /// When the rows are of a version that this program does not know, and would spoil.
+    /// When the rows have a schema that this release does not support, and could corrupt.
     fn knows(&self, store: &dyn ReadStore) -> Result<(), Fault>;
 
     /// The name of an invariant that the rows break, if any. It reads all of them.
@@ -74,6 +74,6 @@ pub(crate) trait Machine: Send + Sync + 'static {
     /// The cluster time of the last entry applied.
     fn cluster_time(&self, store: &dyn ReadStore) -> Result<ClusterTime, Fault>;
 
-    /// The proposal that sets a new cluster up, where that has not been applied yet.
+    /// Returns the proposal that initializes a new cluster, or `None` if it is already applied.
     fn bootstrap(&self, store: &dyn ReadStore, cluster: ClusterId, name: &str) -> Result<Option<Vec<u8>>, Fault>;
 }

@@ -1,4 +1,4 @@
-//! The state machine of `domain` behind the bytes that consensus carries.
+//! Adapts the state machine of `domain` to the byte-level interface of consensus.
 
 use std::borrow::Cow;
 use std::sync::OnceLock;

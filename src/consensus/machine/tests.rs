@@ -1,4 +1,4 @@
-//! A state machine small enough to see through.
+//! A minimal state machine for tests.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,8 +14,8 @@ const CLUSTER: &[u8] = b"cluster";
 pub(crate) static IS_RISING: AtomicBool = AtomicBool::new(false);
 static HAS_RISEN: AtomicBool = AtomicBool::new(false);
 
-/// Keys and values: a proposal reads `key=value` and is answered with the index of its entry. It faults where
-/// the times in the log run backwards, and at the proposal `fault`.
+/// A key-value store: a proposal reads `key=value`, and its response is the index of its entry. It faults if the times
+/// in the log run backwards, and at the proposal `fault`.
 pub(crate) struct Registers;
 
 impl Machine for Registers {
@@ -102,7 +102,7 @@ impl Machine for Registers {
     }
 }
 
-/// What the test suite of openraft runs on.
+/// The state machine for openraft's test suite.
 pub(crate) fn shared_machine() -> Arc<dyn Machine> {
     Arc::new(Registers)
 }

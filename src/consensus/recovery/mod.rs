@@ -1,10 +1,10 @@
 //! Makes the data directory of a stopped node a cluster of one, in a new generation.
 //!
-//! A [`Recovery`] builds a state in a staging folder, from the node's own files or from a backup's index, and leaves the
-//! node's files untouched. [`Recovery::commit`] then rewrites `node.json`, which is the commit point, and swaps the
-//! folders. A node does not start between the two; [`finish`] completes the swap after a crash.
+//! A [`PreparedRecovery`] builds a state in a staging folder, from the node's own files or from a backup's index, and
+//! leaves the node's files untouched. [`PreparedRecovery::commit`] then rewrites `node.json`, which is the commit
+//! point, and swaps the folders. A node does not start between the two; [`finish`] completes the swap after a crash.
 //!
-//! Everything here blocks. Start with [`Recovery::of_node`].
+//! Everything here blocks. Start with [`PreparedRecovery::from_node`].
 
 mod source;
 mod staging;
@@ -34,7 +34,7 @@ use ringmaster_domain::{ClusterId, NodeId, Overlay, ReadStore, Schema, Sha256, W
 use ringmaster_types::Generation;
 use ringmaster_types::simulation::observe;
 
-/// What `node.json` says about a data directory.
+/// A data directory's identity and recovery history, from `node.json`.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Standing {
@@ -65,7 +65,7 @@ pub fn standing(dir: &Path) -> anyhow::Result<Option<Standing>> {
     }))
 }
 
-/// What a recovery would continue from.
+/// Describes the state from which a recovery would continue.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Summary {
@@ -82,11 +82,10 @@ pub struct Summary {
     pub is_freshly_recovered: bool,
     /// Damage that the recovery works around, and broken invariants, each in a sentence.
     pub warnings: Vec<String>,
-    /// What a salvage has given up or moved, each in a sentence.
+    /// The data that a salvage has dropped or moved, one sentence per item.
     pub losses: Vec<String>,
 }
 
-/// A completed recovery.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Recovered {
@@ -123,8 +122,8 @@ impl Recovery {
         Self::prepare(dir, without_log, None)
     }
 
-    /// As [`Self::of_node`], but if no complete state can be built, it skips unreadable rows and lists the losses in the
-    /// summary. `wall` is the current time. It does not work in the simulator.
+    /// As [`Self::from_node`], but if no complete state can be built, it skips unreadable rows and lists the losses in
+    /// the summary. `wall` is the current time. It does not work in the simulator.
     ///
     /// # Errors
     /// When `dir` is not the data directory of a stopped node of a cluster, or none of its databases opens.
@@ -220,7 +219,7 @@ impl Recovery {
         Self { summary, identity, cluster_id, reason, term: 0, data_key: None, state, staging, data }.summarized()
     }
 
-    /// Adds what the state says to the summary.
+    /// Completes the summary from the staged state.
     fn summarized(mut self) -> anyhow::Result<Self> {
         let db = self.state.db();
         let view = db.view_once();
@@ -251,7 +250,7 @@ impl Recovery {
         &self.summary
     }
 
-    /// Has the recovered state use this wrapping of its data key.
+    /// Replaces the wrapped data key in the recovered state.
     pub fn rewrap_data_key(&mut self, key: WrappedKey) {
         self.data_key = Some(key);
     }

@@ -55,7 +55,7 @@ pub(super) fn replay(
     let purged = log.and_then(LogStore::purged_index);
     let copied = staging.copy(&dir.join("state"), "state").and_then(|copy| {
         let verified = current_dir(&copy).and_then(|current| verify_blocks(&current));
-        // Its error comes first, because it says whether the state disagreed with the other nodes.
+        // An error from opening takes precedence, because it says whether the state disagreed with the other nodes.
         let state = open_state(staging, node)?;
         let applied = state.applied().index;
         ensure!(applied.is_some() && applied >= purged, "it is empty, or older than the start of the log");

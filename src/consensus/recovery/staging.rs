@@ -21,7 +21,7 @@ pub(super) struct Staging {
 }
 
 impl Staging {
-    /// Replaces what an earlier attempt left before its commit point. The caller holds the lock.
+    /// Replaces the leftovers of an uncommitted earlier attempt. The caller holds the lock.
     pub(super) fn create(dir: &Path) -> anyhow::Result<Self> {
         let device = fs::metadata(dir)?.dev();
         for store in STORES.map(|name| dir.join(name)) {
@@ -65,7 +65,7 @@ impl Staging {
 impl Drop for Staging {
     fn drop(&mut self) {
         if !self.is_sealed {
-            // What stays is removed by the next recovery.
+            // The next recovery removes any leftovers.
             drop(files::remove_dir(&self.path));
         }
     }

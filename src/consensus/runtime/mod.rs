@@ -16,7 +16,7 @@ use tokio::task::{JoinError, JoinHandle};
 
 use ringmaster_platform::{host, task};
 
-/// What `TypeConfig` names as its runtime. Only tests make one: openraft takes the tokio runtime that it finds itself on.
+/// The runtime type of `TypeConfig`. Only tests construct it; otherwise openraft uses the current tokio runtime.
 #[derive(Debug)]
 pub(crate) struct Runtime(Tokio);
 

@@ -1,4 +1,4 @@
-//! A value that is watched, for openraft. Whoever waits is woken in the order in which the waits began.
+//! A watch channel for openraft that wakes waiters in order of arrival.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ struct Shared<T> {
     value: RwLock<Value<T>>,
     senders: AtomicUsize,
     receivers: AtomicUsize,
-    /// Told of each new version, and of the end of the last sender.
+    /// Notified for each new version, and when the last sender is dropped.
     news: Notify,
 }
 
@@ -144,7 +144,7 @@ impl<T: OptionalSend + OptionalSync> WatchReceiver<Ordered, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
         let mut news = std::pin::pin!(self.shared.news.notified());
         loop {
-            // Registered before the look, so that no change falls between the two.
+            // Register before checking, so that no change is missed.
             news.as_mut().enable();
             let version = self.shared.read().version;
             if version != self.seen {

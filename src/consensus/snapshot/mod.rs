@@ -1,10 +1,9 @@
 //! Snapshots: checkpoints of the state database, kept as directories.
 //!
-//! Layout of the directory: one subdirectory for each finished snapshot (`<index>-<term>-<leader>`), with the database
-//! in `db` and in `mark` what it covers. One that is being made has a name that starts with `new-`, and gets its own by
-//! a rename when it is complete and synced, so that whatever has a final name is whole. There is one of those most of
-//! the time; an older one goes when its last reader has let go of it. What another node sends arrives in `incoming`,
-//! which outlives a crash, see `receive`.
+//! Each complete snapshot is a subdirectory `<index>-<term>-<leader>`, with the database in `db` and its log position
+//! in `mark`. A snapshot is built under a name that starts with `new-`, and renamed once it is complete and synced.
+//! Usually there is one snapshot; an older one is deleted when its last reader is done. Snapshots from other nodes
+//! arrive in `incoming`, which survives a crash; see `receive`.
 
 mod receive;
 pub(crate) mod recovery;
@@ -41,13 +40,13 @@ const DATABASE: &str = "db";
 pub(crate) struct Snapshots {
     root: PathBuf,
     current: Mutex<Option<Snapshot>>,
-    /// Held while one gets its final name: another may be taken here while one arrives.
+    /// Held while a snapshot gets its final name, because a local and a received snapshot may finish concurrently.
     finishing: Mutex<()>,
     taken: AtomicU64,
     temporary: AtomicU64,
 }
 
-/// The files of one snapshot. They stay while anybody holds this.
+/// The files of one snapshot. They are not deleted while a clone exists.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotFiles(Arc<Files>);
 
@@ -55,7 +54,7 @@ pub(crate) struct SnapshotFiles(Arc<Files>);
 struct Files {
     dir: PathBuf,
     obsolete: AtomicBool,
-    /// The node that it has just been received from.
+    /// The node that sent this snapshot, if it was just received.
     sender: Option<u64>,
     verified: AtomicBool,
 }
@@ -83,7 +82,7 @@ impl SnapshotFiles {
         Ok(())
     }
 
-    /// Where the database is.
+    /// The path of the snapshot's database.
     pub(crate) fn database(&self) -> PathBuf {
         self.0.dir.join(DATABASE)
     }
@@ -108,8 +107,8 @@ impl Drop for Files {
 }
 
 impl Snapshots {
-    /// Finds the newest whole snapshot in `root` and sweeps away everything else but what is arriving. A snapshot can always be made again,
-    /// so a damaged one is no error.
+    /// Finds the newest complete snapshot in `root`, and deletes all others except incoming ones and those moved aside.
+    /// A damaged snapshot is not an error, because a new one can be taken.
     ///
     /// # Errors
     /// When the directory cannot be read or changed.
@@ -148,8 +147,7 @@ impl Snapshots {
         self.taken.load(Ordering::Relaxed)
     }
 
-    /// Takes a snapshot of the database while it is written. Where a newer one arrived meanwhile, that is given, and this
-    /// one thrown away.
+    /// Takes a snapshot while writes continue. If the current snapshot is at least as new, returns that one instead.
     ///
     /// # Errors
     /// When the disk fails.
@@ -176,7 +174,7 @@ impl Snapshots {
         self.finish_unless(&dir, &mark, |_| false)
     }
 
-    /// Makes a snapshot that was received here, or that another node keeps, one of this node's.
+    /// Adds a received snapshot, or one from another node's folder, to this store.
     ///
     /// # Errors
     /// When the disk fails.
@@ -235,12 +233,12 @@ impl Snapshots {
     }
 }
 
-/// The name says what is covered, so that two snapshots with one name have the same content.
+/// The name encodes the last entry, so two snapshots with the same name have the same content.
 fn name_of(mark: &AppliedRecord) -> String {
     mark.last.as_ref().map_or_else(|| "empty".to_owned(), |id| format!("{:020}-{}-{}", id.index, id.term, id.leader))
 }
 
-/// The index in such a name.
+/// Parses the last index from a snapshot's name.
 fn covered_index(name: &str) -> Option<u64> {
     name.split('-').next()?.parse().ok()
 }

@@ -1,12 +1,11 @@
 //! Receiving a snapshot, file by file.
 //!
-//! A transfer that broke off goes on where it was when the same sender offers the same files again, also after this
-//! process was killed; any other offer starts anew. Nothing of this touches the state machine: the finished directory
-//! is handed to Raft, which has it installed or drops it.
+//! An interrupted transfer resumes if the same sender offers the same files again, even after a crash; any other offer
+//! starts over. The state machine is not involved: Raft gets the finished directory, and installs or drops it.
 //!
-//! Layout of `incoming`: the offer in `offer`, and in `db` the files. One that is not complete has `.part` at the end of
-//! its name and loses it when it is complete and synced. So after a crash of the machine whatever has its own name is
-//! whole; and of a part every byte is covered by the checksum that comes with the next piece.
+//! `incoming` holds the offer in `offer` and the files in `db`. A file has the suffix `.part` until it is complete and
+//! synced. After a power failure, a file without the suffix is therefore complete, and a partial file is verified by
+//! the checksum of the next chunk.
 
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
@@ -25,13 +24,13 @@ use super::super::types::Blob;
 use super::{DATABASE, INCOMING, SnapshotFiles, Snapshots, covered_index};
 use ringmaster_platform::fs::{self, File};
 
-/// More files than a database of a hundred million rows has; a limit against nonsense.
+/// A sanity limit, above the number of files in a database of a hundred million rows.
 const MAX_FILES: usize = 100_000;
 
 pub(super) const OFFER: &str = "offer";
 pub(super) const PART: &str = ".part";
 
-/// The offer of a snapshot.
+/// The name and files of a snapshot, sent at the start of a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offer {
     pub name: String,
@@ -44,20 +43,20 @@ pub(crate) struct FileOffer {
     pub size: u64,
 }
 
-/// A piece of one file.
+/// A byte range of one snapshot file.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Piece {
     /// The snapshot's name.
     pub snapshot: String,
-    /// The file's place in the offer.
+    /// The file's index in the offer.
     pub file: usize,
     pub offset: u64,
     pub data: Blob,
-    /// CRC-32C of the file from its start to the end of this piece.
+    /// CRC-32C of the file from its start to the end of this chunk.
     pub crc: u32,
 }
 
-/// What arrives at the moment: one snapshot at most.
+/// Receives one snapshot at a time.
 pub(crate) struct Receiver {
     snapshots: Arc<Snapshots>,
     incoming: Mutex<Option<Incoming>>,
@@ -65,7 +64,7 @@ pub(crate) struct Receiver {
     resumed: AtomicU64,
 }
 
-/// What `offer` holds, as MessagePack.
+/// The content of the file `offer`, in MessagePack.
 #[derive(Serialize, Deserialize)]
 struct Noted {
     from: u64,
@@ -88,7 +87,7 @@ struct Progress {
 }
 
 impl Receiver {
-    /// Takes up what a transfer left that broke off with the last process.
+    /// Loads any transfer that the previous process left unfinished.
     pub(crate) fn new(snapshots: Arc<Snapshots>) -> Self {
         let dir = snapshots.root.join(INCOMING);
         let left = Incoming::left_in(&dir);
@@ -105,15 +104,15 @@ impl Receiver {
         self.received.load(Ordering::Relaxed)
     }
 
-    /// Bytes that did not come again because transfers went on where they were.
+    /// Bytes that were not sent again because a transfer resumed.
     pub(crate) fn resumed(&self) -> u64 {
         self.resumed.load(Ordering::Relaxed)
     }
 
-    /// Answers how many bytes of each offered file are here already.
+    /// Starts or resumes a transfer. Returns how many bytes of each offered file are already stored.
     ///
     /// # Errors
-    /// When the offer makes no sense, or the disk fails.
+    /// When the offer is invalid, or the disk fails.
     pub(crate) fn begin(&self, from: u64, offer: Offer) -> anyhow::Result<Vec<u64>> {
         check(&offer)?;
         let mut slot = self.incoming.lock();
@@ -131,10 +130,10 @@ impl Receiver {
         Ok(there)
     }
 
-    /// Writes a piece.
+    /// Verifies and stores a chunk.
     ///
     /// # Errors
-    /// When it is not the next piece of a file that was offered, is damaged, or the disk fails.
+    /// When the chunk is out of order or damaged, or the disk fails.
     pub(crate) fn write(&self, from: u64, piece: &Piece) -> anyhow::Result<()> {
         let mut slot = self.incoming.lock();
         let incoming = expected(&mut slot, from, &piece.snapshot)?;
@@ -143,13 +142,13 @@ impl Receiver {
         if written.is_ok() {
             self.received.fetch_add(piece.data.0.len() as u64, Ordering::Relaxed);
         } else {
-            // What is here and what the sender believes to be here have parted: the next offer starts anew.
+            // Sender and receiver may now disagree about the stored data, so the next offer starts over.
             discard(&mut slot);
         }
         written
     }
 
-    /// Throws away what stopped arriving `idle` ago, and what this node has applied in the meantime by other means.
+    /// Discards a transfer that has been inactive for `idle`, or whose entries this node has already applied.
     pub(crate) fn forget(&self, idle: Duration, applied: Option<u64>) {
         let mut slot = self.incoming.lock();
         let old = slot.as_ref().is_some_and(|incoming| {
@@ -161,7 +160,7 @@ impl Receiver {
         }
     }
 
-    /// The complete snapshot, synced. Its files go away with it unless it is adopted.
+    /// Returns the complete, synced snapshot. Dropping it deletes its files unless it was adopted.
     ///
     /// # Errors
     /// When something is missing.
@@ -172,14 +171,14 @@ impl Receiver {
             ensure!(progress.complete, "the snapshot file {} is incomplete", offered.name);
         }
         files::sync_dir(&incoming.dir.join(DATABASE))?;
-        // Another name, so that the next offer, which may come before this is installed, finds its place free.
+        // Rename the folder, because the next offer may arrive before this snapshot is installed.
         let dir = self.snapshots.temporary_dir()?;
         fs::remove_dir(&dir)
             .and_then(|()| fs::rename(&incoming.dir, &dir))
             .with_context(|| format!("cannot rename {} to {}", incoming.dir.display(), dir.display()))?;
         *slot = None;
         let files = SnapshotFiles::received(dir, from);
-        // It says what arrived, and this has arrived.
+        // The offer is needed only to resume the transfer.
         fs::remove_file(files.0.dir.join(OFFER)).context("cannot remove the snapshot offer")?;
         Ok(files)
     }
@@ -187,7 +186,7 @@ impl Receiver {
 
 impl Incoming {
     fn begin(dir: PathBuf, from: u64, offer: Offer) -> anyhow::Result<Self> {
-        // First, so that there is room for the new one.
+        // Delete the previous transfer first, to free its space.
         files::remove_dir(&dir)?;
         files::make_dir(&dir.join(DATABASE))?;
         let noted = Noted { from, offer };
@@ -198,7 +197,7 @@ impl Incoming {
         Ok(Self { from, offer, dir, progress, touched: Instant::now() })
     }
 
-    /// What there is in `dir`, if it can be gone on with.
+    /// Loads the transfer in `dir`, if it can be resumed.
     fn left_in(dir: &Path) -> Option<Self> {
         let Noted { from, offer } = rmp_serde::from_slice(&fs::read(dir.join(OFFER)).ok()?).ok()?;
         check(&offer).ok()?;
@@ -207,7 +206,7 @@ impl Incoming {
         for file in &offer.files {
             let whole = fs::metadata(database.join(&file.name)).is_ok_and(|data| data.len() == file.size);
             progress.push(if whole {
-                // Nobody asks for the checksum of what is complete.
+                // The checksum of a complete file is not needed.
                 Progress { received: file.size, crc: 0, complete: true }
             } else {
                 part_left(&database.join(format!("{}{PART}", file.name)), file.size).unwrap_or_default()
@@ -221,7 +220,7 @@ impl Incoming {
         else {
             bail!("the snapshot has no file {}", piece.file);
         };
-        // An empty file has no byte by which an offer could tell that it is here: it is sent again, and is no news.
+        // An offset cannot show that an empty file is complete, so a resumed transfer sends it again.
         if progress.complete && offered.size == 0 && piece.data.0.is_empty() {
             return Ok(());
         }
@@ -275,8 +274,8 @@ fn write_at(path: &Path, offset: u64, data: &[u8], last: bool) -> io::Result<()>
     Ok(())
 }
 
-/// How far a part got. One byte at least is left to come, and with it the checksum: what was written last was perhaps
-/// not synced.
+/// Returns the progress of a partial file. Its tail may not have been synced, so at least one byte is left to receive,
+/// which brings a checksum.
 fn part_left(path: &Path, size: u64) -> Option<Progress> {
     let mut file = File::open(path).ok()?.take(size.saturating_sub(1));
     let (mut buffer, mut received, mut crc) = (vec![0; size.min(1 << 20) as usize], 0, 0);
@@ -290,7 +289,7 @@ fn part_left(path: &Path, size: u64) -> Option<Progress> {
     }
 }
 
-/// Forgets what arrives, and removes its files.
+/// Abandons the incoming transfer and removes its files.
 fn discard(slot: &mut Option<Incoming>) {
     if let Some(incoming) = slot.take()
         && let Err(error) = files::remove_dir(&incoming.dir)
@@ -299,7 +298,7 @@ fn discard(slot: &mut Option<Incoming>) {
     }
 }
 
-/// The offer of what is in `source`.
+/// Builds the offer for `source`.
 ///
 /// # Errors
 /// When the files cannot be listed.

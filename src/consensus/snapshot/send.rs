@@ -1,4 +1,4 @@
-//! Sending a snapshot: some files at once, each in bounded pieces.
+//! Sends a snapshot: several files concurrently, each in bounded chunks.
 
 use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,27 +16,26 @@ use super::SnapshotFiles;
 use super::receive::{FileOffer, Offer, Piece, offer_of};
 use ringmaster_platform::fs::File;
 
-/// The other side of a transfer.
+/// The receiving side of a transfer.
 pub(crate) trait Destination: Sync {
-    /// Offers a snapshot, and hears how much of each file is there already.
+    /// Offers a snapshot. Returns how many bytes of each file the receiver already has.
     fn begin(&self, offer: &Offer) -> BoxFuture<'_, anyhow::Result<Vec<u64>>>;
     fn write(&self, piece: &Piece) -> BoxFuture<'_, anyhow::Result<()>>;
 }
 
-/// In what pieces a snapshot goes.
+/// The chunk size and concurrency of a transfer.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pieces {
-    /// Of one file, at the most.
+    /// Maximum size of a chunk.
     pub bytes: usize,
-    /// So many files are on their way together, each by one piece after another. So it is no matter how far away the other
-    /// side is, and memory has no more than as many pieces.
+    /// Each file has one chunk in flight, so this bounds memory. Sending several files hides the network's latency.
     pub at_once: usize,
 }
 
 /// Sends all files of `source` and gives the name of the snapshot.
 ///
 /// # Errors
-/// When a file cannot be read, or the other side refuses or cannot be reached. No piece is on its way any more then.
+/// When a file cannot be read, or the receiver refuses or is unreachable. No chunk is in flight afterwards.
 pub(crate) async fn send(
     source: &SnapshotFiles,
     pieces: Pieces,
@@ -54,7 +53,7 @@ pub(crate) async fn send(
         files.push(transfer.send(number, file, there));
     }
     let sent = futures_util::stream::iter(files).buffer_unordered(pieces.at_once);
-    // All are waited for: a piece that came after the next offer would not be what the other side expects then.
+    // Wait for all files even after a failure, because a late chunk would disturb the next transfer.
     let results: Vec<anyhow::Result<()>> = sent.collect().await;
     results.into_iter().collect::<anyhow::Result<()>>()?;
     source.0.verified.store(false, Ordering::Release);
@@ -76,12 +75,12 @@ struct Transfer<'a> {
     pieces: Pieces,
     tasks: &'a Tasks,
     destination: &'a dyn Destination,
-    /// Whether a file could not be sent: the others end where they are.
+    /// Set when a file fails, to stop sending the others.
     failed: AtomicBool,
 }
 
 impl Transfer<'_> {
-    /// Sends one file, of which the other side has the first `there` bytes.
+    /// Sends one file, of which the receiver has the first `received` bytes.
     async fn send(&self, number: usize, offered: &FileOffer, there: u64) -> anyhow::Result<()> {
         let sent = self.send_rest(number, offered, there).await;
         self.failed.fetch_or(sent.is_err(), Ordering::Relaxed);
@@ -98,7 +97,7 @@ impl Transfer<'_> {
         let mut file = File::open(&path).with_context(|| format!("cannot read {}", path.display()))?;
         let (mut offset, mut crc) = (0, 0);
         while !self.failed.load(Ordering::Relaxed) {
-            // What is there already is read for the checksum only.
+            // Bytes that the receiver already has are read only for the checksum.
             let read_only = offset < there;
             let end = if read_only { there } else { size };
             let step = usize::try_from(end - offset).unwrap_or(usize::MAX).min(self.pieces.bytes);

@@ -10,7 +10,7 @@ use super::super::tasks::Tasks;
 use super::super::types::Blob;
 use super::*;
 
-/// A transfer between two directories that breaks off after a number of pieces.
+/// A transfer between two directories that is interrupted after a number of pieces.
 struct Link {
     receiver: Receiver,
     pieces: AtomicU64,
@@ -65,7 +65,7 @@ async fn a_transfer_that_broke_off_goes_on_where_it_was() {
     assert!(send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.is_err());
     assert!(link.receiver.finish(1, &source.name()).is_err(), "it is not complete");
     let name = send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.unwrap();
-    // 25 of the table, one of each other file, and the one that was lost.
+    // 25 pieces of the table, one of each other file, and the piece that was lost.
     assert_eq!(link.pieces.load(Ordering::Relaxed), 25 + 3 + 1);
     assert!(link.receiver.finish(2, &name).is_err(), "another node's");
     let received = link.receiver.finish(1, &name).unwrap();
@@ -87,7 +87,7 @@ async fn a_transfer_goes_on_after_the_receiver_was_killed() {
         assert_eq!(link.receiver.received(), 10_000);
         drop(link); // It has no farewell: this is what a kill leaves.
         let part = database.join(format!("000007.sst{}", receive::PART));
-        // A piece of which a part was written.
+        // A partly written piece.
         let file = std::fs::OpenOptions::new().write(true).open(&part).unwrap();
         file.set_len(10_000 - lost).unwrap();
 
@@ -97,7 +97,8 @@ async fn a_transfer_goes_on_after_the_receiver_was_killed() {
         assert_eq!(link.receiver.resumed(), 10_000 - lost);
         assert_eq!(link.receiver.received(), 25_000 + 16 + 1000 - 10_000 + lost);
         drop(link);
-        // Complete, and killed before the end was told: nothing comes again but the file that has no bytes.
+        // The receiver is killed after the last piece but before the transfer is finished: only the empty file is sent
+        // again.
         let link = self::link(dir.path(), u64::MAX);
         send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.unwrap();
         assert_eq!(link.pieces.load(Ordering::Relaxed), 1);
@@ -114,7 +115,7 @@ async fn of_what_a_crash_of_the_machine_left_nothing_is_believed_unchecked() {
     let source = source(dir.path());
     let database = dir.path().join("snapshots").join(INCOMING).join(DATABASE);
     let part = database.join(format!("000007.sst{}", receive::PART));
-    // Zeros where bytes were written and not synced; and all of a file's length, without its name.
+    // Unsynced bytes have become zeros. In the second case the file has its full length but not its final name.
     for (length, resumed) in [(9_000, 9_000), (25_000, 24_999)] {
         let link = link(dir.path(), 10);
         assert!(send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.is_err());
@@ -128,7 +129,7 @@ async fn of_what_a_crash_of_the_machine_left_nothing_is_believed_unchecked() {
         let received = link.receiver.finish(1, &source.name()).unwrap();
         assert_eq!(content(&received.database()), content(&source.database()));
     }
-    // Another offer, and one that cannot be read.
+    // The stored offer is a different one, or is unreadable.
     for change in [true, false] {
         let link = link(dir.path(), 10);
         assert!(send(&source, ONE_BY_ONE, &Tasks::default(), &link).await.is_err());
@@ -164,7 +165,7 @@ async fn damaged_misplaced_and_strange_pieces_are_refused() {
     };
     let crc = crc32c::crc32c(b"abc");
     assert!(link.receiver.write(1, &piece(0, b"abd", crc)).unwrap_err().to_string().contains("damaged"));
-    // After each refusal the snapshot is offered anew, and begins at the beginning.
+    // After each refusal the snapshot is offered again, and the transfer restarts.
     for (refused, whole) in [
         (piece(3, b"abc", crc), false),
         (piece(0, b"abc", crc), true),
@@ -217,7 +218,7 @@ fn only_the_newest_whole_snapshot_is_kept() {
         std::fs::create_dir_all(path.join(DATABASE)).unwrap();
         std::fs::write(path.join(MARK), records::seal(MARK.as_bytes(), &mark(index))).unwrap();
     }
-    // Without a mark, with a damaged one, and one that was being made.
+    // A snapshot without a mark, one with a damaged mark, and an unfinished one.
     for name in ["00000000000000000011-1-1", "00000000000000000012-1-1", "new-4"] {
         std::fs::create_dir_all(dir.path().join(name)).unwrap();
     }
@@ -226,7 +227,7 @@ fn only_the_newest_whole_snapshot_is_kept() {
     assert_eq!(snapshots.current().unwrap().meta.last_log_id.unwrap().index, 9);
     assert_eq!(files::list_names(dir.path()).unwrap(), [name_of(&mark(9))]);
 
-    // One that was overtaken while it was taken.
+    // A snapshot that was superseded while it was being built.
     for (index, newest) in [(8, 9), (9, 9), (10, 10)] {
         let new = snapshots.temporary_dir().unwrap();
         std::fs::create_dir(new.join(DATABASE)).unwrap();
@@ -236,7 +237,7 @@ fn only_the_newest_whole_snapshot_is_kept() {
     }
 }
 
-/// A transfer between two machines that are far from one another.
+/// A transfer over a link with high latency.
 struct LongWay(Link);
 
 impl LongWay {

@@ -1,5 +1,5 @@
-//! Rows in memory beside the medium, for applying and for hints: those of small tables, which nearly every command reads and none of which
-//! grows with the files, and of some others those that were read lately.
+//! The row cache for apply and for hint reads. It holds all of the small tables, which nearly every command reads and
+//! which do not grow with the number of files, and recently read rows of some other tables.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,15 +9,15 @@ use super::medium::Change;
 use ringmaster_domain::store::Row;
 use ringmaster_domain::{Fault, ReadStore, Scope, Table};
 
-/// Rows that are read at once when a generation is taken up.
+/// Rows per scan when a generation is opened.
 const PAGE: usize = 1024;
 
-/// Of a table that is not small; with more, it is begun anew. A few megabytes in all.
+/// The limit per large table, at which its cached rows are cleared. The total is a few megabytes.
 const LATELY: usize = 4096;
 
 type Rows = BTreeMap<Table, BTreeMap<Vec<u8>, Vec<u8>>>;
 
-/// Rows that were read, or are known not to be there.
+/// `None` records that a row is absent.
 type Lately = BTreeMap<Table, HashMap<Vec<u8>, Option<Vec<u8>>>>;
 
 /// All rows of the small tables, and some of others, as of the last write.
@@ -27,7 +27,7 @@ pub(super) struct Held {
 }
 
 impl Held {
-    /// Reads them from a generation that nobody writes meanwhile.
+    /// Loads the small tables. The store must not be written meanwhile.
     pub(super) fn load(store: &dyn ReadStore) -> Result<Self, Fault> {
         let mut held = Rows::new();
         for table in Table::KNOWN.into_iter().filter(|table| table.is_small()) {
@@ -46,12 +46,12 @@ impl Held {
         Ok(Self { small: RwLock::new(held), lately: Mutex::default() })
     }
 
-    /// Whether [`Self::follow`] is to be told of changes to a table.
+    /// Whether changes of a table must be passed to [`Self::update`].
     pub(super) const fn follows(table: Table) -> bool {
         table.is_small() || table.is_read_again()
     }
 
-    /// Follows what was written.
+    /// Applies changes that were written to the backend.
     pub(super) fn follow(&self, changes: Vec<Change>) {
         let mut held = self.small.write();
         let mut lately = self.lately();
@@ -79,11 +79,12 @@ impl Held {
     }
 }
 
-/// Reads of the latest state that ask the medium only for rows of large tables.
+/// Reads the latest state through the row cache.
 pub(super) struct BesideHeld<'a> {
     pub(super) held: &'a Held,
     pub(super) medium: Box<dyn ReadStore + 'a>,
-    /// Only who applies adds to what is held: anybody else may have read a row just before it was written.
+    /// Only the applying thread may fill the cache. Another thread could cache a row that was overwritten just after
+    /// its read.
     pub(super) applies: bool,
 }
 

@@ -82,10 +82,10 @@ impl StateStore {
         errors
     }
 
-    /// Checks that a checkpoint opens and holds what `expected` says. It reads only a few blocks.
+    /// Checks that a checkpoint opens and has the applied mark `expected`. It reads only a few blocks.
     ///
     /// # Errors
-    /// [`Damaged`], or the reason why it cannot be read.
+    /// [`DamagedStoreError`], or the reason why it cannot be read.
     pub(crate) fn verify_mark(&self, dir: &Path, expected: &AppliedRecord) -> anyhow::Result<()> {
         let checkpoint = self.generations.read(dir, Access::Verify)?;
         let copy = checkpoint.latest(Pace::Patient);

@@ -15,7 +15,7 @@ use ringmaster_domain::{Fault, ReadStore, Table};
 use ringmaster_platform::hashing::Hasher;
 use ringmaster_platform::host;
 
-/// The note that stores a generation's [`Verification`].
+/// The note (a small file in a generation's folder) that stores its [`StateVerification`].
 const NOTE: &str = "CHECK";
 const FORMAT: u32 = 1;
 
@@ -24,7 +24,7 @@ const BYTES_PER_SECOND: u64 = 32 << 20;
 /// Rows that are read between two pauses.
 const PAGE: usize = 1024;
 
-/// What one node found in a full check.
+/// One node's result of a full check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CheckResult {
     /// The log entry at which the state was hashed.
@@ -41,7 +41,7 @@ impl CheckResult {
     }
 }
 
-/// What full checks have established about one generation of the state. It is local to the node and survives restarts.
+/// The outcome of full checks for one generation of the state. It is local to the node and survives restarts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Verification {
     /// The generation came from a snapshot, and no full check has matched an independent node yet.

@@ -202,7 +202,7 @@ impl Generation {
         files::write_atomically(&self.dir.join(name), |file| file.write_all(bytes))
     }
 
-    /// Has its files removed when it closes.
+    /// Marks the generation's files for removal when it closes.
     pub(super) fn retire(&self) {
         self.obsolete.store(true, Ordering::Release);
     }

@@ -8,26 +8,26 @@ use std::path::Path;
 use ringmaster_domain::{Fault, ReadStore, Table};
 use ringmaster_rocks::Backlog;
 
-/// A row to be put, or deleted where there is no value.
+/// A row to write, or to delete if the value is `None`.
 pub(crate) type Change = (Table, Vec<u8>, Option<Vec<u8>>);
 
-/// Where a query goes.
+/// How a view uses the cache and the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Walk {
     Here,
-    /// No further than to what is in memory: it fails where it would have to wait for the disk.
+    /// Reads fail if they would have to wait for the disk.
     Cached,
-    /// It comes to each row once: what it reads must not drive out what others read again and again.
+    /// Each row is read once, so reads must not evict frequently used blocks from the cache.
     Everywhere,
     /// For the simulator's checks, which see through simulated damage.
     Observer,
 }
 
-/// Whether the disk is waited for.
+/// Whether an operation may wait for the disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
     Patient,
-    /// What would have to wait for the disk, or reads hundreds of rows, fails, and has changed nothing.
+    /// An operation fails without effect if it would wait for the disk or read hundreds of rows.
     AtOnce,
 }
 
@@ -49,17 +49,17 @@ pub(super) trait Rows: Send + Sync + 'static {
     /// One consistent state, for queries.
     fn view(&self, walk: Walk) -> Box<dyn ReadStore + '_>;
 
-    /// The state of the moment of each read.
+    /// Reads without a snapshot: each read sees the latest write.
     fn latest(&self, pace: Pace) -> Box<dyn ReadStore + '_>;
 
-    /// Not synced.
+    /// Writes atomically, without a sync.
     fn write(&self, changes: &mut dyn Iterator<Item = Change>, pace: Pace) -> Result<(), Fault>;
 
-    /// Makes a copy in `dir`, durably, of which a generation can be built, and gives it to be read. Others may
-    /// write meanwhile: it is of one moment within the call. All that is in it is durable here, too, after the call.
+    /// Creates a durable copy in `dir` and opens it for reading. Writes may continue; the copy is from one moment
+    /// during the call. The copied writes become durable in this database too.
     fn checkpoint(&self, dir: &Path) -> anyhow::Result<Box<dyn Rows>>;
 
-    /// How often work in the background failed since the rows were opened.
+    /// The number of failed background jobs since the database was opened.
     fn background_errors(&self) -> u64;
 
     fn backlog(&self) -> Backlog;
@@ -77,11 +77,11 @@ pub(super) trait Rows: Send + Sync + 'static {
         false
     }
 
-    /// Writes a table's memtable to a file, where there are such things.
+    /// Flushes a table's memtable, if the backend has one.
     #[cfg(test)]
     fn flush(&self, _: Table) {}
 
-    /// Whether a scan for a table's first row passes over more than so many deletions, each with the row below it.
+    /// Whether a scan for a table's first row skips more than the given number of deleted rows.
     #[cfg(test)]
     fn first_row_is_behind(&self, _: Table, _: u64) -> bool {
         false

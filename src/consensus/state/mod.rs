@@ -1,4 +1,4 @@
-//! Stores the replicated state, and replaces it when a snapshot is installed. `medium` abstracts the storage engine.
+//! Stores the replicated state, and replaces it when a snapshot is installed. `backend` abstracts the storage engine.
 
 mod cache;
 mod continuity;
@@ -48,7 +48,7 @@ use ringmaster_platform::hashing::Hasher;
 use ringmaster_rocks::Backlog;
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
-/// Keys of `Table::Meta` that start with `raft.` are ours; the state machine does not touch them.
+/// Keys of `Table::Meta` that start with `raft.` belong to consensus; the state machine does not touch them.
 const APPLIED_KEY: &[u8] = b"raft.applied";
 /// Written with each membership entry that is applied, and so the same on all nodes, and part of every snapshot.
 const USED_KEY: &[u8] = b"raft.used";
@@ -66,24 +66,24 @@ pub(crate) struct Applied {
     pub schema: Schema,
 }
 
-/// Who takes part, as far as this node has applied the log.
+/// The current and former members, as far as this node has applied the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Roster {
     /// Voters and learners.
     pub members: BTreeSet<u64>,
-    /// Every id that was ever a member's. None of them is given again: its node may have promised votes, and hold
-    /// entries that nobody else remembers it to have.
+    /// Every id that a member has ever had. Ids are not reused, because the old node may have cast votes and hold
+    /// entries that no other node knows about.
     pub used: BTreeSet<u64>,
 }
 
 impl Roster {
-    /// Ids are not used again, so this never becomes untrue.
+    /// Once true, this stays true, because ids are not reused.
     pub(crate) fn was_removed(&self, id: u64) -> bool {
         self.used.contains(&id) && !self.members.contains(&id)
     }
 }
 
-/// The state, whichever generation it is at.
+/// Owns the current generation of the state, and replaces it.
 pub(crate) struct StateStore {
     generations: Generations,
     current: RwLock<Arc<StateDb>>,
@@ -127,7 +127,7 @@ impl StateStore {
         Ok(Self { generations, current, applied: Published::new(applied), writer: Mutex::default() })
     }
 
-    /// Opens the state in the directory `root` to be looked at: nothing is made, swept away or written.
+    /// Opens the state in the directory `root` without creating, deleting or writing anything.
     ///
     /// # Errors
     /// When there is none, or it cannot be read.
@@ -135,7 +135,7 @@ impl StateStore {
         StateDb::of(generations::look(shared, root)?)
     }
 
-    /// The generation of now. A caller keeps it for one query or one batch.
+    /// The current generation. A caller keeps it for one query or one batch.
     pub(crate) fn db(&self) -> Arc<StateDb> {
         Arc::clone(&self.current.read())
     }
@@ -162,7 +162,7 @@ impl StateStore {
         self.current.read().is_damaged()
     }
 
-    /// Excludes other writers. `None` if the pace is [`Pace::AtOnce`] and there is one.
+    /// Excludes other writers. With [`IoMode::NonBlocking`], returns `None` if the lock is held.
     pub(crate) fn lock_writer(&self, pace: Pace) -> Option<MutexGuard<'_, ()>> {
         match pace {
             Pace::AtOnce => self.writer.try_lock(),
@@ -170,7 +170,7 @@ impl StateStore {
         }
     }
 
-    /// Goes over to this node's own checkpoint in `source`, which stays as it is.
+    /// Switches to a copy of this node's own checkpoint in `source`.
     ///
     /// # Errors
     /// As [`Self::install`].
@@ -178,10 +178,11 @@ impl StateStore {
         self.install(source, expected, None, machine)
     }
 
-    /// Goes over to the checkpoint in `source`, which came from the node `sender` and stays as it is.
+    /// Switches to a copy of the checkpoint in `source`, which came from the node `sender`.
     ///
     /// # Errors
-    /// When the next generation cannot be built or opened, or does not hold what `expected` says. The old one stays then.
+    /// When the next generation cannot be built or opened, or its applied mark is not `expected`. The old generation
+    /// then stays current.
     pub(crate) fn install(
         &self,
         source: &Path,
@@ -192,7 +193,7 @@ impl StateStore {
         let _writer = self.lock_writer(Pace::Patient);
         let db = self.build(source, expected, sender)?;
         if is_injected(InjectedBug::TornSnapshotInstall) {
-            // As if it went row by row into the old database, the mark first, and were cut short there.
+            // Simulates an in-place installation that is interrupted after writing the applied mark.
             self.db().write(std::iter::empty(), expected, None, Pace::Patient)?;
             self.set_applied(db.progress(machine)?);
             report_change(&self.db(), Vec::new);
@@ -301,28 +302,27 @@ impl StateDb {
         Reads(self, self.rows.view(Walk::Here))
     }
 
-    /// The same, which fails where it would have to read from the disk.
+    /// A consistent view whose reads fail if they need the disk.
     pub(crate) fn view_cached(&self) -> Reads<'_> {
         Reads(self, self.rows.view(Walk::Cached))
     }
 
-    /// The same for a walk over everything: what it reads does not drive out of the cache what others read again and
-    /// again.
+    /// A consistent view for a full scan. Its reads do not evict frequently used blocks from the cache.
     pub(crate) fn view_once(&self) -> Reads<'_> {
         Reads(self, self.rows.view(Walk::Everywhere))
     }
 
-    /// The latest state, for the one thread that applies and so knows that nothing changes beneath it.
+    /// The latest state, without a snapshot. It is consistent only for the thread that applies entries.
     pub(crate) fn latest(&self, pace: Pace) -> Reads<'_> {
         Reads(self, Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(pace), applies: true }))
     }
 
-    /// The same for anybody else, to whom two rows may be of two moments. It fails where it would have to read from the disk.
+    /// The latest state for other threads, which may see rows from different moments. Reads fail if they need the disk.
     pub(crate) fn changing(&self) -> Reads<'_> {
         Reads(self, Box::new(BesideHeld { held: &self.held, medium: self.rows.latest(Pace::AtOnce), applies: false }))
     }
 
-    /// Writes rows and the mark that goes with them, all or nothing.
+    /// Atomically writes rows and their applied mark.
     pub(crate) fn write(
         &self,
         changes: impl Iterator<Item = Change>,
@@ -343,7 +343,7 @@ impl StateDb {
                 held.push(change.clone());
             }
         });
-        // Tokens are read only when a generation is opened, so the cache does not follow them.
+        // Tokens are read only when a generation is opened, so they bypass the cache.
         self.rows
             .write(&mut changes.chain(continuity::next(token)), pace)
             .inspect_err(|fault| self.note_fault(fault))?;
@@ -352,9 +352,9 @@ impl StateDb {
         Ok(())
     }
 
-    /// Makes a copy of the state in `dir`, durably, and gives its mark. Entries may be applied meanwhile: the copy is of
-    /// some moment between two batches. What is copied is durable here, too, which is why the log may be purged up to a
-    /// snapshot.
+    /// Creates a durable copy of the state in `dir`, and returns its applied mark. Entries may be applied meanwhile;
+    /// the copy is from between two batches. The copied writes become durable in this database too, so the log may be
+    /// purged up to a snapshot.
     pub(crate) fn checkpoint(&self, dir: &Path) -> anyhow::Result<AppliedRecord> {
         let copy = self.rows.checkpoint(dir).inspect_err(|error| self.note_fault(&Fault(format!("{error:#}"))))?;
         Ok(self.record_in(&*copy.latest(Pace::Patient))?)
@@ -393,8 +393,8 @@ impl StateDb {
     }
 
     pub(crate) fn roster(&self) -> Result<Roster, Fault> {
-        // Both of one moment: a newcomer that is used and no member yet would be told that it was removed.
-        // If that block is damaged, the rows in memory keep the node answering status calls, which its rebuild needs.
+        // Use a consistent view, or a new node that is in `used` but not yet in `members` would be told that it was
+        // removed. If the block is damaged, the cached rows keep status calls working, which the rebuild needs.
         self.roster_in(&self.view()).or_else(|_| self.roster_in(&self.changing()))
     }
 
@@ -426,7 +426,8 @@ impl StateDb {
     }
 }
 
-/// SHA-256 over every row of the state machine, and their number. Our own marks are left out: they tell of the log.
+/// Returns the SHA-256 and the number of the state machine's rows. The `raft.*` rows are excluded, because they
+/// describe the log.
 ///
 /// # Errors
 /// When the storage fails.

@@ -52,7 +52,7 @@ impl State {
         self.0.rows.damage_block(table, first, last)
     }
 
-    /// Whether the state has such a block, whether or not the node has noticed it.
+    /// Whether the state has a block with a simulated checksum error, whether or not the node has noticed it.
     pub fn has_damaged_block(&self) -> bool {
         self.0.rows.has_damaged_block()
     }

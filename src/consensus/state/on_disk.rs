@@ -19,8 +19,8 @@ use ringmaster_rocks::Backlog;
 const WRITE_BUFFERS: usize = 64 << 20;
 /// The memtable of one table.
 const WRITE_BUFFER: usize = 16 << 20;
-/// That of a table that the leader's job looks into from the front, again and again: what was deleted lies in the way until
-/// the memtable is flushed. Eyeballed: some 30,000 rows, which take a few milliseconds to pass over.
+/// The memtable of a table that the leader's jobs repeatedly scan from the start. Scans must skip deleted rows until
+/// the memtable is flushed: an estimated 30,000 rows, or a few milliseconds.
 const JOB_BUFFER: usize = 1 << 20;
 
 /// Each open file of a verification pins about a megabyte of index and filters.
@@ -34,7 +34,7 @@ struct OnDisk {
 /// Opens the database in `dir`.
 ///
 /// # Errors
-/// [`Damaged`](damage::Damaged), or the reason why it cannot be read.
+/// [`DamagedStoreError`](damage::DamagedStoreError), or the reason why it cannot be read.
 pub(super) fn open(shared: &ringmaster_rocks::Shared, dir: &Path, access: Access) -> anyhow::Result<Box<dyn Rows>> {
     let known = || families(shared, access).chain(strangers(shared, dir));
     if access != Access::Verify {
@@ -138,8 +138,8 @@ impl Rows for OnDisk {
         })
     }
 
-    /// Of hard links as far as possible. What was in memory is flushed and synced, and what is written meanwhile goes into
-    /// the copy by way of the write-ahead log, which here is synced after that.
+    /// Uses hard links where possible. Memtables are flushed and synced. Concurrent writes reach the copy through the
+    /// write-ahead log, which is then synced in this database too.
     fn checkpoint(&self, dir: &Path) -> anyhow::Result<Box<dyn Rows>> {
         let made = Checkpoint::new(&self.db).and_then(|checkpoint| checkpoint.create_checkpoint(dir));
         made.and_then(|()| self.db.flush_wal(true)).with_context(|| {
@@ -190,16 +190,16 @@ fn families(shared: &ringmaster_rocks::Shared, access: Access) -> impl Iterator<
     std::iter::once(ColumnFamilyDescriptor::new("default", shared.column_family(WRITE_BUFFER))).chain(tables)
 }
 
-/// The families of tables that this program does not know: a newer one was here before. They are opened, because RocksDB
-/// asks for it, and nobody writes them. Whether the newer one has used them says the schema.
+/// The column families that a newer release has created. RocksDB requires opening them, but they are never written. The
+/// schema shows whether they are in use.
 fn strangers(shared: &ringmaster_rocks::Shared, dir: &Path) -> impl Iterator<Item = ColumnFamilyDescriptor> {
-    // Where there is no database yet, there are none.
+    // Listing fails if the database does not exist yet.
     let names = DB::list_cf(&Options::default(), dir).unwrap_or_default();
     let strange = names.into_iter().filter(|name| name != "default" && Table::named(name).is_none());
     strange.map(|name| ColumnFamilyDescriptor::new(name, shared.column_family(WRITE_BUFFER)))
 }
 
-/// Whether rows are looked for at the front of a stretch of the table, and deleted there.
+/// Whether the table's rows are scanned and deleted from the start of a key range.
 fn is_queue(table: Table) -> bool {
     matches!(
         table,

@@ -12,7 +12,7 @@ use super::super::types::{LeaderId, LogId, StoredMembership};
 use super::{Pace, StateStore};
 use ringmaster_domain::{ReadStore, Table};
 
-/// The number of generations in a state's folder, which also holds the file that names one.
+/// The number of generations in a state's folder, which also holds the file that names the current one.
 fn generations(dir: &Path) -> usize {
     files::list_names(dir).unwrap().len() - 1
 }
@@ -21,7 +21,7 @@ fn open(dir: &Path) -> StateStore {
     StateStore::open(&ringmaster_rocks::Shared::new(), dir.to_owned(), 1, &Registers).unwrap()
 }
 
-/// A checkpoint of a state with one row, in a directory that it is given.
+/// Creates a checkpoint of a state with one row, in `dir`.
 fn checkpoint_of(dir: &tempfile::TempDir, key: &[u8], index: u64) -> std::path::PathBuf {
     let home = tempfile::tempdir().unwrap();
     let source = open(home.path());
@@ -135,7 +135,7 @@ fn rows_that_were_read_are_those_of_the_last_write() {
             assert_eq!(read.as_deref(), value);
         }
     }
-    // Of the generation that takes the place of this one, nothing is known yet.
+    // Nothing is cached yet for the generation that replaces this one.
     let dir = tempfile::tempdir().unwrap();
     store.replace(&checkpoint_of(&dir, b"new", 7), &mark(7), &Registers).unwrap();
     assert_eq!(store.db().latest(Pace::Patient).get(Table::Users, b"user").unwrap(), None);
@@ -195,7 +195,7 @@ fn a_crash_while_installing_leaves_the_old_or_the_new_state() {
     assert!(!dir.path().join("2").exists());
     drop(store);
 
-    // After it: the old generation is still there.
+    // After the pointer is replaced: the old generation is still there.
     files::clone_database(&checkpoint, &dir.path().join("2")).unwrap();
     std::fs::write(dir.path().join("current"), "2\n").unwrap();
     let store = open(dir.path());
@@ -214,7 +214,7 @@ fn a_damaged_state_database_is_named_and_nothing_is_deleted() {
     assert!(dir.path().join("1/CURRENT").exists());
 }
 
-/// Waits until a scan for the first row of a table passes over no more than so many deletions.
+/// Waits until a scan for the first row of a table skips at most `max_deletions` tombstones.
 fn settles(store: &StateStore, table: Table, most: u64) {
     let begun = Instant::now();
     while store.db().rows.first_row_is_behind(table, most) {
@@ -237,7 +237,7 @@ fn eat(store: &StateStore, table: Table, count: u32, flush: bool) {
     }
 }
 
-/// The cost of a queue in an LSM tree.
+/// In an LSM tree, the deleted rows of a queue slow down the scan for its first row.
 #[test]
 fn the_first_row_of_a_queue_is_not_behind_all_that_was_deleted_before_it() {
     let dir = tempfile::tempdir().unwrap();
@@ -247,14 +247,14 @@ fn the_first_row_of_a_queue_is_not_behind_all_that_was_deleted_before_it() {
     eat(&store, Table::Entries, 20_000, true);
     let is_behind = |table, count| store.db().rows.first_row_is_behind(table, count);
     assert!(is_behind(Table::Entries, 10_000), "this table is none, and shows what it would be");
-    // Nobody flushes what is small enough for its memtable.
+    // A table that fits into its memtable is not flushed automatically.
     eat(&store, Table::Repairs, 150_000, false);
     settles(&store, Table::Repairs, 50_000);
     eat(&store, Table::Tokens, 150_000, false);
     assert!(is_behind(Table::Tokens, 100_000), "this one's memtable is larger, and shows what it would be");
 }
 
-/// As an older release meets it after an upgrade that was taken back.
+/// An older release meets such a family after an upgrade was rolled back.
 #[test]
 fn a_family_that_nobody_knows_is_opened_and_left_alone() {
     let dir = tempfile::tempdir().unwrap();

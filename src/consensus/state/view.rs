@@ -12,11 +12,11 @@ use ringmaster_domain::store::Row;
 use ringmaster_domain::{Fault, ReadStore, Schema, Scope, Table};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 
-/// How far a walk over the whole state reads ahead.
+/// The readahead of a scan over the whole state, in bytes.
 const READAHEAD: usize = 2 << 20;
 
-/// What is applied at once reads no more rows, and passes over no more deleted ones in a scan: a few milliseconds of work, for which
-/// heartbeats wait.
+/// Limit on the rows that a non-blocking reader reads, and on the deleted rows that one scan skips. They take a few
+/// milliseconds, during which heartbeats wait.
 const AT_ONCE_ROWS: usize = 500;
 
 /// A scan that takes longer may have passed over many deleted rows.
@@ -28,7 +28,6 @@ const MANY_DELETIONS: u64 = 4096;
 pub(crate) struct View<'a> {
     families: Families<'a>,
     snapshot: Snapshot<'a>,
-    /// What every get of this view is made with.
     gets: ReadOptions,
     once: bool,
     cached: bool,
@@ -42,15 +41,14 @@ impl<'a> View<'a> {
         Self { families: Families::new(db), snapshot, gets, once: false, cached: false }
     }
 
-    /// For a walk over everything, which comes to each row once: what it reads does not drive out of the cache what
-    /// others read again and again.
+    /// Configures the view for a full scan, whose reads must not evict frequently used blocks from the cache.
     pub(crate) fn once(mut self) -> Self {
         self.gets.fill_cache(false);
         self.once = true;
         self
     }
 
-    /// Fails where it would have to read from the disk.
+    /// Makes reads fail if they need the disk.
     pub(crate) fn cached(mut self) -> Self {
         self.gets.set_read_tier(ReadTier::BlockCache);
         self.cached = true;
@@ -106,7 +104,7 @@ impl ReadStore for View<'_> {
     }
 }
 
-/// Reads of the latest state, for the one thread that applies and so knows that nothing changes beneath it.
+/// Reads the latest state without a snapshot. It is consistent only for the thread that applies entries.
 pub(crate) struct Latest<'a> {
     families: Families<'a>,
     gets: ReadOptions,
@@ -160,7 +158,7 @@ impl ReadStore for Latest<'_> {
     }
 }
 
-/// The handles of the column families. RocksDB's binding finds them by name, in a map; each is looked for once.
+/// Caches the handles of the column families, because RocksDB's binding looks them up by name in a map.
 pub(super) struct Families<'a> {
     db: &'a DB,
     known: [Cell<Option<&'a ColumnFamily>>; Table::KNOWN.len()],

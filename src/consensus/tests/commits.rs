@@ -83,7 +83,7 @@ async fn a_fault_while_applying_stops_the_node_with_a_message() {
     let message = stopped.wait_for(Option::is_some).await.unwrap().clone().unwrap();
     assert!(message.contains("the proposal asks for one"), "{message}");
     assert!(matches!(set(&node, "a", "1").await, Err(ProposeError::Stopped(_))));
-    // It comes again at every start: the entry is in the log for good.
+    // The fault recurs at every start, because the entry stays in the log.
     drop((stopped, node));
     cluster.kill(1);
     cluster.start(1).await;

@@ -1,4 +1,4 @@
-//! Data directories as a crash leaves them in the middle of a snapshot's way: each is opened again.
+//! Restarts from data directories as a crash leaves them at each step of building or installing a snapshot.
 
 use std::path::Path;
 
@@ -22,7 +22,7 @@ pub(super) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// A cluster whose node `away` lacks the log that the others have purged; nobody runs.
+/// A stopped cluster, the id of a node that lacks entries which the leader has purged, and the id of the leader.
 async fn one_far_behind() -> (Cluster, u64, u64) {
     let mut cluster = Cluster::started(3, tuning()).await;
     set(cluster.node(1), "before", "1").await.unwrap();
@@ -34,7 +34,7 @@ async fn one_far_behind() -> (Cluster, u64, u64) {
     until(|| (cluster.node(leader).metrics().purged_index >= 300).then_some(())).await;
     for id in 1..=3 {
         cluster.kill(id);
-        // It lets go of its files a moment later.
+        // A killed node releases its files a moment later.
         let data = cluster.data_dir(id);
         until(|| crate::formation::DataDir::take(&data).ok()).await;
     }
@@ -55,7 +55,7 @@ async fn comes_back_whole(mut cluster: Cluster, away: u64) {
         let names = |name: &str| files::list_names(&data.join(name)).unwrap();
         until(|| (names("snapshots").len() == 1 && names("state").len() == 2).then_some(())).await;
     }
-    // And once more from what it has now: its log goes on from the snapshot.
+    // Restart once more: the node's log now continues from the snapshot.
     cluster.kill(away);
     cluster.start(away).await;
     cluster.leader().await;
@@ -91,7 +91,7 @@ async fn with_the_next_state_half_built_and_snapshots_half_made_and_half_receive
     std::fs::write(to.join("state/current.new"), "2").unwrap();
     // RocksDB makes a checkpoint under another name first.
     std::fs::create_dir_all(to.join("snapshots/new-0/db.tmp")).unwrap();
-    // Received and not yet installed, and received in part with an offer that was being written.
+    // One snapshot that is received but not installed, and one that is partly received, with a half-written offer.
     copy(&to.join("state/2"), &to.join("snapshots/new-1/db"));
     copy(&to.join("state/2"), &to.join("snapshots/incoming/db"));
     std::fs::write(to.join("snapshots/incoming/offer.new"), "half").unwrap();

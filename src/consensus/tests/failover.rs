@@ -16,7 +16,7 @@ async fn acknowledged_proposals_survive_killed_leaders_and_a_restart_of_all() {
                     let mut done = Vec::new();
                     for step in 0..30 {
                         let (key, value) = (format!("{round}-{writer}-{step}"), format!("{writer}{step}"));
-                        // A proposal that may be repeated rides out the election.
+                        // A retryable proposal succeeds despite the election.
                         set(&node, &key, &value).await.unwrap();
                         done.push((key, value));
                     }
@@ -117,7 +117,7 @@ async fn a_leader_that_returns_does_not_jump_to_a_time_that_it_never_committed()
     assert!(node.cluster_time() < uncommitted);
 }
 
-/// An hour without a change is one in which a follower applies nothing.
+/// While nothing changes, a follower applies no entry from which it could learn the time.
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_know_the_time_while_nobody_writes() {
     let cluster = Cluster::started(3, Tuning::default()).await;
@@ -130,7 +130,7 @@ async fn followers_know_the_time_while_nobody_writes() {
         let (applied, estimated) = (node.cluster_time().0, node.estimated_time().unwrap().0);
         let after = leader.cluster_time().0;
         assert!(applied + 4000 < before, "node {id} has applied {applied} of {before}");
-        // The word of the leader takes a while to come.
+        // The leader's time reaches followers with a delay.
         assert!((before - 3000..=after).contains(&estimated), "node {id} takes {estimated} for {before} to {after}");
     }
 }
@@ -184,7 +184,8 @@ async fn a_leader_without_a_majority_says_so_long_before_the_deadlines() {
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.kill(id);
     }
-    // Unknown where it is in the log before the leader knows; afterwards plainly refused.
+    // The outcome is unknown if the proposal enters the log before the leader notices the lost quorum. Later proposals
+    // are refused.
     let caught = node.propose_bytes("a=2".into(), true).await;
     assert!(matches!(caught, Err(ProposeError::OutcomeUnknown(_) | ProposeError::NoLeader(_))), "{caught:?}");
     let index = node.status().last_log_index;
@@ -196,7 +197,7 @@ async fn a_leader_without_a_majority_says_so_long_before_the_deadlines() {
     let status = node.status();
     assert_eq!((status.leader, status.ready), (None, false));
     assert!(node.has_lost_leader());
-    // What was unknown may come to be; what was refused does not.
+    // A proposal with an unknown outcome may still commit; a refused one must not.
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.start(id).await;
     }

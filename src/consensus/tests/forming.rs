@@ -32,7 +32,7 @@ async fn the_first_members_wait_for_one_another_in_any_order() {
     waiting.await;
     let error = set(cluster.node(1), "a", "1").await.unwrap_err();
     assert!(matches!(error, ProposeError::NoLeader(_)), "{error}");
-    // One of them starts anew in between.
+    // One member restarts while they wait.
     cluster.kill(1);
     cluster.start(1).await;
     cluster.start(2).await;
@@ -75,7 +75,7 @@ async fn a_node_that_lost_its_disk_does_not_come_back_under_its_id() {
     let mut cluster = Cluster::started(3, Tuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
     for lost in 1..=3 {
-        // Whichever it is, also the one that formed the cluster; the other two stay a majority.
+        // This holds for every node, including the one that formed the cluster. The other two remain a quorum.
         let kept = cluster.dir.path().join("kept");
         cluster.kill(lost);
         until(|| formation::DataDir::take(&cluster.data_dir(lost)).ok()).await;
@@ -182,7 +182,7 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused() {
         of_cluster(2, url, headers).await
     };
     assert_eq!(post("1", ("2", "1"), &id, &url).await, 200);
-    // Of a neighbouring release, and of one that is two ahead.
+    // Calls from an adjacent protocol version, and from one that is two ahead.
     assert_eq!(post("2", ("2", "1"), &id, &url).await, 200);
     assert_eq!(post("3", ("2", "1"), &id, &url).await, 505);
     assert_eq!(post("1", ("3", "1"), &id, &url).await, 403, "its certificate is that of node 2");
@@ -199,7 +199,7 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused() {
     }
     assert_eq!(post("1", ("2", "1"), "nonsense", &url).await, 400);
     assert_eq!(post("1", ("2", "1"), &id, &url.replace("calls", "unknown")).await, 404);
-    // Who has shown no certificate, that of another cluster, or that of another role.
+    // Callers with no certificate, or with one of another cluster or role.
     let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([7; 32])).unwrap();
     let clock = SharedClock::system();
     let call = async |credentials: Credentials| {
@@ -212,7 +212,7 @@ async fn calls_with_another_secret_cluster_or_receiver_are_refused() {
         assert_eq!(call(Credentials::issued(&authority, other, &clock).unwrap()).await.unwrap(), 403, "{other}");
     }
     call(super::credentials(8, 2)).await.expect_err("of another cluster");
-    // The other way round: whoever answers must be the node that is meant.
+    // The client also verifies that the responding node is the expected one.
     let client = client(2).member(Identity::Directory(NodeId(3))).unwrap();
     let error = client.post(&url).send().await.expect_err("node 1 is at the address of node 3");
     assert!(ringmaster_trust::why(&error).contains("belongs to directory node 1 of this cluster"), "{error:?}");

@@ -1,6 +1,6 @@
 use super::*;
 
-/// What does not free room is refused before it is in the log.
+/// A proposal that frees no space is refused before it enters the log.
 #[tokio::test(flavor = "multi_thread")]
 async fn with_a_full_disk_only_what_frees_room_is_proposed() {
     // More than any disk has.

@@ -2,7 +2,7 @@ use super::super::{MembershipChange, MembershipError, MembershipProgress, Role, 
 use super::*;
 
 impl Cluster {
-    /// `first` members that have formed a cluster, and as many others that wait.
+    /// Starts `first` members that form a cluster, and `spares` nodes that wait to be added.
     async fn with_waiting(first: u64, spares: u64, tuning: Tuning) -> Self {
         let mut cluster = Self::with_spares(first, spares, tuning);
         for id in 1..=first + spares {
@@ -57,7 +57,7 @@ async fn one_node_becomes_three_and_one_again() {
     set(cluster.node(1), "a", "1").await.unwrap();
     for id in [2, 3] {
         assert!(cluster.node(id).status().waiting_for.unwrap().contains("cluster add"));
-        // Through any node, and as often as one likes.
+        // The change can be sent to any node, and repeated.
         let through = cluster.node(id - 1).clone();
         let change = cluster.add(id);
         for _ in 0..2 {
@@ -68,18 +68,18 @@ async fn one_node_becomes_three_and_one_again() {
         assert_eq!(status.members.len() as u64, id);
     }
     assert_eq!(voters(cluster.node(1)), [1, 2, 3]);
-    // A node that joined starts again as one of them.
+    // A node that joined restarts as a member.
     cluster.kill(3);
     cluster.start(3).await;
     assert_eq!(get(cluster.node(3), "a").await.as_deref(), Some("1"));
-    // Who leads has to have heard of it, or would refuse to leave the others without a majority.
+    // The leader must see the restarted node as reachable, or it would refuse the removal for lack of a quorum.
     for id in 1..=3 {
         until_status(cluster.node(id), |status| status.members.iter().all(|member| member.reachable)).await;
     }
-    // The one that formed the cluster goes, and leads most likely: it hands over before.
+    // Remove the node that formed the cluster. It is probably the leader, and then transfers leadership first.
     let removed = loop {
         match carry_out(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
-            // The one that leads then has just begun, and has not heard the other yet.
+            // The new leader has not had contact with the other node yet.
             Err(MembershipError::Refused(text)) if text.contains("not a quorum") => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -92,7 +92,7 @@ async fn one_node_becomes_three_and_one_again() {
     assert_eq!(voters(cluster.node(2)), [2, 3]);
     let removed = loop {
         match carry_out(cluster.node(2), &MembershipChange::remove(NodeId(1), false)).await {
-            // The one that leads then has just begun, and has not heard the other yet.
+            // The new leader has not had contact with the other node yet.
             Err(MembershipError::Refused(text)) if text.contains("not a quorum") => {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
@@ -107,7 +107,7 @@ async fn one_node_becomes_three_and_one_again() {
     set(cluster.node(3), "b", "1").await.unwrap();
     let text = refusal(cluster.node(3), &MembershipChange::remove(NodeId(3), true)).await;
     assert!(text.contains("the last voter"), "{text}");
-    // Neither comes back, and says why.
+    // Neither removed node can return, and each reports why.
     for id in [1, 2] {
         let options = cluster.options(id).await;
         until(|| super::super::formation::DataDir::take(&options.data_dir).ok()).await;
@@ -129,7 +129,7 @@ async fn a_node_that_was_away_when_it_was_removed_hears_of_it() {
     cluster.kill(away);
     until(|| std::fs::remove_dir_all(cluster.data_dir(away)).ok()).await;
 
-    // Its id is nobody's any more, with an empty disk neither, and however it asks.
+    // The removed id cannot be used again in any way, even with an empty disk.
     cluster.start(away).await;
     let text = farewell(cluster.node(away)).await;
     assert!(text.contains("already used this id"), "{text}");
@@ -137,7 +137,7 @@ async fn a_node_that_was_away_when_it_was_removed_hears_of_it() {
     let text =
         refusal(&through, &MembershipChange::add(&Member { id: NodeId(away), ..cluster.members[3].clone() })).await;
     assert!(text.contains("was used before") && text.contains("such as 4"), "{text}");
-    // Under a new one its machine is welcome.
+    // The machine can join under a new id.
     carry_out(&through, &cluster.add(4)).await.unwrap();
     assert_eq!(voters(&through).len(), 3);
     set(cluster.node(4), "a", "1").await.unwrap();
@@ -189,7 +189,7 @@ async fn what_cannot_be_added_or_removed_is_refused_with_the_reason() {
         let text = refusal(&node, &change).await;
         assert!(text.contains(expected), "{change}: {text}");
     }
-    // A node of another secret, of another cluster's name, one that does not wait.
+    // A node with another secret, one with another cluster name, and one that is not waiting to join.
     cluster.kill(4);
     let mut options = cluster.options(4).await;
     until(|| super::super::formation::DataDir::take(&options.data_dir).ok()).await;
@@ -228,12 +228,13 @@ async fn too_few_reachable_voters_are_not_left_behind() {
     until_status(&node, |status| status.members.iter().all(|m| m.reachable)).await;
     cluster.kill(third);
     let change = MembershipChange::remove(NodeId(follower), false);
-    // Once the leader misses the third: until then it may count it, and the rule would not apply.
+    // Wait until the leader sees the third node as unreachable. Until then it may count that node, and the rule would
+    // not apply.
     let gone = until_status(&node, |status| status.members.iter().any(|m| !m.reachable)).await;
     assert_eq!(gone.members.iter().find(|m| !m.reachable).unwrap().id, NodeId(third));
     let text = refusal(&node, &change).await;
     assert!(text.contains("--force") && text.contains("1 of the 2"), "{text}");
-    // The dead one may go, and then the other one may.
+    // The dead node can be removed, and after that the other follower.
     carry_out(&node, &MembershipChange::remove(NodeId(third), false)).await.unwrap();
     carry_out(&node, &change).await.unwrap();
     set(&node, "a", "1").await.unwrap();
@@ -268,7 +269,7 @@ async fn leadership_goes_to_the_node_that_is_named() {
         let change = MembershipChange::Transfer { to: Some(to) };
         let progress = loop {
             match carry_out(through, &change).await {
-                // The leader has just begun, and has not heard this one yet.
+                // A new leader has not had contact with the target yet.
                 Err(MembershipError::Refused(text))
                     if text.contains("does not respond") || text.contains("wait until it has caught up") =>
                 {
@@ -286,7 +287,7 @@ async fn leadership_goes_to_the_node_that_is_named() {
     assert_eq!(cluster.leader().await, progress.node);
 }
 
-/// The longest silence of a writer at each node, while leadership goes round.
+/// Measures the longest stall of a writer at each node while leadership rotates.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_planned_hand_over_is_hardly_noticed() {
     let cluster = Cluster::started(3, Tuning::default()).await;

@@ -124,7 +124,7 @@ fn rejects_a_voter_without_an_address_and_a_conflict_before_the_first_entry() {
     assert!(WireAppendResponse::Conflict.into_result(None, Some(at(0))).is_err());
 }
 
-/// What is written of a message is read as the same.
+/// If `bytes` decode, checks that the message survives encoding and decoding unchanged.
 fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
     if let Ok(message) = decode::<T>(bytes) {
         let written = encode(&message);

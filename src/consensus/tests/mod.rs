@@ -1,4 +1,4 @@
-//! Whole nodes on real sockets, over a state machine of registers and real disks.
+//! Tests of complete nodes with real sockets and disks, and a state machine of registers.
 
 mod commits;
 mod crashes;
@@ -32,10 +32,10 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
-/// Far more than anything here takes, also on a machine that does much else.
+/// Far longer than any step takes, even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Answers with who asked and what.
+/// Responds with the caller's id, followed by the request.
 struct Echo;
 
 impl PeerService for Echo {
@@ -51,25 +51,25 @@ impl PeerService for Echo {
     }
 }
 
-/// Nodes 1, 2, … in directories of their own. Dropping it ends them.
+/// Nodes 1, 2, … in directories of their own. Dropping the cluster stops them.
 struct Cluster {
     dir: tempfile::TempDir,
     members: Vec<Member>,
-    /// How many of them form the cluster. The others wait to be added.
+    /// The number of nodes that form the cluster. The others wait to be added.
     first: u64,
     listeners: Vec<Option<TcpListener>>,
     nodes: Vec<Option<Handle>>,
     tuning: Tuning,
 }
 
-/// Those of a node of the cluster whose secret is this byte, over and over.
+/// Credentials for a node of the cluster whose secret is the byte `secret`, repeated.
 fn credentials(secret: u8, node: u64) -> Credentials {
     let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap();
     Credentials::issued(&authority, Identity::Directory(NodeId(node)), &SharedClock::system()).unwrap()
 }
 
 impl Cluster {
-    /// Bound to their ports, not started.
+    /// Binds the ports of `count` nodes without starting them.
     fn of(count: u64, tuning: Tuning) -> Self {
         Self::with_spares(count, 0, tuning)
     }
@@ -132,7 +132,7 @@ impl Cluster {
         super::handle::start(options.into_setup()?, Arc::new(Echo), Arc::new(Registers)).await
     }
 
-    /// Starts a node, again if it ran before: the old one may take a moment to let go of its directory.
+    /// Starts or restarts a node. Retries while the previous instance still holds the data directory.
     async fn start(&mut self, id: u64) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -155,11 +155,10 @@ impl Cluster {
         self.nodes[id as usize - 1] = None;
     }
 
-    /// Takes away the state of a node that does not run, as if a power failure had taken everything that it had not
-    /// synced: nothing is the extreme of it.
+    /// Removes the state of a stopped node. This is the extreme case of a power failure that loses all unsynced writes.
     async fn lose_state(&mut self, id: u64) {
         let data = self.data_dir(id);
-        // It lets go of its files a moment later.
+        // A killed node releases its files a moment later.
         until(|| super::formation::DataDir::take(&data).ok()).await;
         std::fs::remove_dir_all(data.join("state")).unwrap();
     }
@@ -172,7 +171,7 @@ impl Cluster {
         self.nodes.iter().flatten()
     }
 
-    /// The leader, once all that run agree on one that runs and whose leadership has begun.
+    /// Waits until all running nodes agree on a running leader whose leadership has begun, and returns its id.
     async fn leader(&self) -> u64 {
         until(|| {
             let mut leaders: Vec<Option<NodeId>> = self.running().map(|node| node.status().leader).collect();
@@ -190,7 +189,6 @@ impl Cluster {
     }
 }
 
-/// Waits for a condition.
 async fn until<T>(mut condition: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -206,7 +204,7 @@ async fn until_status(node: &Handle, condition: impl Fn(&Status) -> bool) -> Sta
     until(|| Some(node.status()).filter(&condition)).await
 }
 
-/// Sets a register. Doing it twice is the same as once.
+/// Sets a register, which is idempotent.
 async fn set(node: &Handle, key: &str, value: &str) -> Result<u64, ProposeError> {
     let answer = node.propose_bytes(format!("{key}={value}").into(), true).await?;
     Ok(u64::from_be_bytes(answer.as_ref().try_into().unwrap()))
@@ -216,7 +214,7 @@ fn look(store: &dyn ReadStore, key: &str) -> Result<Option<String>, Fault> {
     Ok(store.get(Table::Entries, key.as_bytes())?.map(|value| String::from_utf8(value).unwrap()))
 }
 
-/// What a node that has much to catch up with says once it has.
+/// Reads a register, and retries while the node has no leader or lags.
 async fn get(node: &Handle, key: &str) -> Option<String> {
     let deadline = Instant::now() + PATIENCE;
     loop {

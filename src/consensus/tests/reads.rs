@@ -28,7 +28,7 @@ async fn what_is_seen_at_a_glance_is_confirmed_unless_there_is_news() {
         let (now, next) = (at.to_string(), (at + 1).to_string());
         set(cluster.node(1), "a", &now).await.unwrap();
         assert_eq!(get(node, "a").await, Some(now.clone()));
-        // The cluster may have had something to write of its own in between.
+        // The cluster may have written an entry of its own in between.
         let seen = loop {
             let (value, seen) = node.glance(|store| look(store, "a")).expect("it is in memory");
             assert_eq!(value, Some(now.clone()));

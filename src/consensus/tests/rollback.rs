@@ -1,11 +1,11 @@
-//! Nodes whose disks are put back to an older state, in part or as a whole.
+//! Nodes whose disks are rolled back, in part or completely.
 
 use std::path::Path;
 
 use super::crashes::copy;
 use super::*;
 
-/// A copy of what a node has, while it does not run.
+/// Copies the data directory of a stopped node.
 async fn keep(cluster: &Cluster, id: u64) -> tempfile::TempDir {
     let (data, kept) = (cluster.data_dir(id), tempfile::tempdir().unwrap());
     until(|| crate::formation::DataDir::take(&data).ok()).await;
@@ -19,7 +19,8 @@ async fn put_back(cluster: &Cluster, id: u64, kept: &Path, part: &str) {
     copy(&kept.join(part), &data.join(part));
 }
 
-/// A node that is kept as it is, takes part in some more, and is down then.
+/// Saves a node's data directory, lets the node acknowledge more entries, and stops it. Returns the cluster, the node's
+/// id and the saved directory.
 async fn one_with_a_past(id_of: impl AsyncFn(&Cluster) -> u64) -> (Cluster, u64, tempfile::TempDir) {
     let mut cluster = Cluster::started(3, Tuning::default()).await;
     set(cluster.node(1), "a", "1").await.unwrap();
@@ -37,7 +38,8 @@ async fn one_with_a_past(id_of: impl AsyncFn(&Cluster) -> u64) -> (Cluster, u64,
     (cluster, id, kept)
 }
 
-/// Somebody has its word for all that it has: what it says last may be on its way when it ends, and counts for nothing.
+/// Waits until a peer has recorded the node's acknowledgement of its whole log. An acknowledgement that is in flight
+/// when the node stops does not count.
 async fn has_acknowledged(cluster: &Cluster, id: u64) {
     let last = cluster.node(id).status().last_log_index;
     let others = || cluster.running().filter(|node| node.status().node_id.0 != id);
@@ -46,7 +48,7 @@ async fn has_acknowledged(cluster: &Cluster, id: u64) {
 }
 
 async fn says_that_it_went_back(cluster: &mut Cluster, id: u64) {
-    // Again and again, however often it is started.
+    // The node stops at every start.
     for _ in 0..2 {
         cluster.start(id).await;
         let mut stopped = cluster.node(id).stopped();
@@ -68,7 +70,7 @@ async fn a_follower_that_went_back_one_entry_ends_and_the_others_say_so() {
         assert_eq!(status.members.iter().filter(|member| member.trouble.is_some()).count(), 1);
         assert_eq!(node.metrics().in_trouble, 1);
     }
-    // What they have is theirs still, and they go on.
+    // The other nodes keep their data and continue.
     let leader = cluster.leader().await;
     set(cluster.node(leader), "c", "3").await.unwrap();
     assert_eq!(get(cluster.node(leader), "b").await.as_deref(), Some("2"));
@@ -83,11 +85,11 @@ async fn a_leader_that_went_back_ends() {
     says_that_it_went_back(&mut cluster, id).await;
 }
 
-/// Everything was down in between: what the others know is on their disks.
+/// All nodes restart, so the others must have the acknowledgements on their disks.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_went_back_while_all_were_down_is_found_out() {
     let (mut cluster, id, kept) = one_with_a_past(async |cluster| cluster.follower().await).await;
-    // It is written down within a second.
+    // Acknowledgements are persisted within a second.
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     for other in 1..=3 {
         cluster.kill(other);
@@ -102,7 +104,7 @@ async fn one_that_went_back_while_all_were_down_is_found_out() {
     assert_eq!(get(cluster.node(leader), "b").await.as_deref(), Some("2"));
 }
 
-/// Those who know better come up after it has begun.
+/// The nodes that can detect the rollback start after the rolled-back one.
 #[tokio::test(flavor = "multi_thread")]
 async fn one_that_went_back_and_is_up_first_ends_when_it_hears_of_it() {
     let (mut cluster, id, kept) = one_with_a_past(async |cluster| cluster.follower().await).await;
@@ -159,7 +161,7 @@ async fn two_that_went_back_end_both_and_nothing_is_elected_on_them() {
     }
 }
 
-/// All of it comes from the log again, which has what was acknowledged.
+/// The state is rebuilt from the log, which has all acknowledged entries.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_state_that_went_back_alone_catches_up() {
     let (mut cluster, id, kept) = one_with_a_past(async |cluster| cluster.follower().await).await;

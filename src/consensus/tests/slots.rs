@@ -4,7 +4,7 @@ use std::sync::{Condvar, Mutex};
 use super::super::QueryKind;
 use super::*;
 
-/// As many listings as there once were places for all queries.
+/// The number of blocked listings that compete with the other queries for slots.
 const LISTINGS: usize = 64;
 
 /// A gate that queries wait at.
@@ -45,7 +45,7 @@ async fn listings_that_take_for_ever_keep_neither_jobs_nor_points_waiting() {
         })
         .collect();
     until(|| (begun.load(Ordering::Relaxed) > 0).then_some(())).await;
-    // A hundred of each, one after another.
+    // A hundred queries of each kind, one after another.
     let others = async {
         for _ in 0..100 {
             assert_eq!(

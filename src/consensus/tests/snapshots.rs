@@ -12,14 +12,14 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
     for round in 0..700 {
         set(cluster.node(leader), &format!("k{}", round % 300), &format!("{round}{}", "x".repeat(100))).await.unwrap();
     }
-    // openraft keeps what it is about to send to the missing node until that has failed once more.
+    // openraft retains the entries that it is about to send to the missing node, until sending has failed once more.
     until(|| (cluster.node(leader).metrics().purged_index >= 300).then_some(())).await;
     cluster.start(away).await;
     let node = cluster.node(away);
     let value = get(node, "k299").await.unwrap();
     assert!(value.starts_with("599"), "{value}");
     assert_eq!(get(node, "before").await.as_deref(), Some("1"));
-    // It came as a snapshot, since the entries are gone from the leader's log; and only what is in use is kept.
+    // The state arrived as a snapshot, because the leader has purged the entries. Only the files in use are retained.
     let commits = node.metrics().commits;
     assert!(commits < 450, "{commits} entries were applied one by one");
     for id in 1..=3 {
@@ -35,7 +35,7 @@ async fn a_node_that_was_away_for_long_gets_a_snapshot() {
     set(cluster.node(away), "after", "1").await.unwrap();
 }
 
-/// Snapshots come and go meanwhile; the log behind them stays.
+/// Several snapshots are built meanwhile, but the log that they cover is retained.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_that_was_away_for_a_while_gets_what_it_lacks() {
     // With the default reserve, a machine with less than a tenth of its disk free keeps no log.
@@ -81,7 +81,7 @@ async fn the_log_is_replayed_from_where_the_state_was() {
     assert_eq!(there.await.unwrap(), 450);
 }
 
-/// The log stands for what the state had not synced, and behind its purge mark the snapshot does.
+/// Unsynced state is recovered from the log, and from the snapshot for entries that were purged.
 #[tokio::test(flavor = "multi_thread")]
 async fn losing_the_state_after_the_log_was_purged_takes_nothing_that_was_acknowledged() {
     const WRITERS: u64 = 8;
@@ -119,7 +119,7 @@ fn size_of(dir: &std::path::Path) -> u64 {
         .map(|entry| match entry.metadata() {
             Ok(data) if data.is_dir() => size_of(&entry.path()),
             Ok(data) => data.len(),
-            // It went away meanwhile, which is the point.
+            // The file was deleted meanwhile, as expected.
             Err(_) => 0,
         })
         .sum()
@@ -130,7 +130,7 @@ async fn the_disk_holds_what_is_in_use_and_not_what_was_ever_written() {
     const ROUNDS: usize = 400;
     const WRITERS: usize = 16;
     const BYTES: usize = 32 << 10;
-    // By size alone: far fewer entries than the count asks for.
+    // Only the size can trigger a snapshot: there are far fewer entries than `snapshot_after`.
     let tuning = Tuning { snapshot_after_bytes: 16 << 20, keep_log: KeepLog::NOTHING, ..Tuning::default() };
     let cluster = Cluster::started(1, tuning).await;
     let writers: Vec<_> = (0..WRITERS)
@@ -153,7 +153,7 @@ async fn the_disk_holds_what_is_in_use_and_not_what_was_ever_written() {
     }
     let written = (ROUNDS * WRITERS * BYTES) as u64;
     let (raft, snapshots) = (cluster.data_dir(1).join("raft"), cluster.data_dir(1).join("snapshots"));
-    // The size is looked at once a second.
+    // The size is checked once a second.
     until(|| (cluster.node(1).metrics().snapshots > 0 && cluster.node(1).metrics().purged_index > 0).then_some(()))
         .await;
     // RocksDB keeps closed write-ahead logs up to twice its memtables, 64 MiB; the rest is what follows a snapshot.
@@ -161,7 +161,7 @@ async fn the_disk_holds_what_is_in_use_and_not_what_was_ever_written() {
     until(|| (std::fs::read_dir(&snapshots).unwrap().count() == 1).then_some(())).await;
 }
 
-/// How many of the first registers are set.
+/// How many of the first `count` registers are set.
 fn set_of(store: &dyn ReadStore, of: u32) -> Result<u32, Fault> {
     (0..of).map(|number| Ok(u32::from(look(store, &format!("k{number}"))?.is_some()))).sum()
 }

@@ -28,7 +28,7 @@ impl PeerService for NoService {
     }
 }
 
-/// Those of a node of the cluster whose secret is this byte, over and over.
+/// Credentials for a node of the cluster whose secret is the byte `secret`, repeated.
 fn credentials(secret: u8, node: u64) -> Credentials {
     let authority = CertificateAuthority::new(&ClusterSecret::from_bytes([secret; 32])).unwrap();
     Credentials::issued(&authority, Identity::Directory(NodeId(node)), &SharedClock::system()).unwrap()
@@ -145,7 +145,7 @@ async fn an_operation_takes_effect_once_whoever_leads() {
         nodes.push(Some(start(dir.path(), listener, &members, id).await));
     }
     let ann = user(nodes[0].as_ref().unwrap(), "ann").await;
-    // The policy of the first leader's configuration, once and for all.
+    // The policy is initialised once, from the first leader's configuration.
     let policy = nodes[1].as_ref().unwrap().read(query::policy).await.unwrap();
     assert_eq!(policy.copies, 3);
 
@@ -166,10 +166,10 @@ async fn an_operation_takes_effect_once_whoever_leads() {
         let place = leads.0 as usize - 1;
         nodes[place] = None;
         writing.await.unwrap();
-        // Sent again, to another leader than the first time: the same answer, and nothing is done.
+        // A retry at another leader gets the same response and changes nothing.
         let again = survivor.propose(mkdir(ann, &format!("/{round}/3"))).await.unwrap();
         assert!(matches!(again, Ok(Outcome::Stat(_))), "{again:?}");
-        // Many times at once, which then stand in one entry: the first is done, and the others are answered as it is.
+        // Concurrent duplicates share one entry: the first takes effect, and the others get its response.
         let at_once = (0..64).map(|_| survivor.propose(mkdir(ann, &format!("/{round}/at once"))));
         let answers = futures_util::future::join_all(at_once).await;
         let answers: Vec<CommandResult> = answers.into_iter().map(Result::unwrap).collect();

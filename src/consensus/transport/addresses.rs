@@ -1,11 +1,10 @@
-//! Where a member is, while what the cluster has written down of it and what this node's configuration lists differ.
+//! Reaches a member whose address in the membership differs from that in this node's configuration.
 //!
-//! One of the two is old: the member has moved and the cluster does not know yet, or the file was never touched since it
-//! moved. Nobody can tell which, so whichever answered last is asked first, and the other one next. No harm comes of a
-//! wrong one: whoever answers there has to prove that it is the node that is meant.
+//! Either address may be outdated, so the one that worked last is tried first, and then the other. A wrong address is
+//! harmless, because the peer must present the expected node's certificate.
 //!
-//! So nodes that have all moved find one another by the files alone, elect a leader, and each of them then tells the
-//! cluster its new address (`handle/address.rs`).
+//! Nodes that have all moved can thus find one another by their configurations, elect a leader, and register their new
+//! addresses (`handle/address.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,8 +17,8 @@ use parking_lot::Mutex;
 use super::{Call, CallError, Peers, Target};
 use ringmaster_domain::NodeId;
 
-/// Where the members are, by what the cluster has written down last. openraft's clients are made once for each member and
-/// keep the address of that moment, so they look here at each call.
+/// The members' addresses in the latest membership. openraft creates each client once with a fixed address, so the
+/// clients look here for each call.
 #[derive(Debug, Default)]
 pub(crate) struct KnownAddresses(Mutex<BTreeMap<NodeId, String>>);
 
@@ -33,11 +32,11 @@ impl KnownAddresses {
     }
 }
 
-/// The way to the other nodes, by either of their addresses.
+/// A transport that tries both the registered and the configured address of a node.
 pub(crate) struct AddressBook {
     peers: Arc<dyn Peers>,
     listed: BTreeMap<NodeId, String>,
-    /// Those that are asked at their listed address first.
+    /// The nodes whose configured address is tried first.
     by_list: Arc<Mutex<BTreeSet<NodeId>>>,
 }
 
@@ -78,7 +77,7 @@ impl Peers for AddressBook {
             }
             match error {
                 CallError::Unreachable(_) => peers.call(&second, call, body, timeout).await,
-                // It may have arrived.
+                // The call may have arrived, so it must not be sent again.
                 error => Err(error),
             }
         })

@@ -1,8 +1,8 @@
-//! One connection to another node that carries many calls at once: the calling end.
+//! The calling side of a channel: a connection to another node that multiplexes calls.
 //!
-//! It is one HTTP request without an end. Its head says who calls whom, its body is the calls, and the body of its response is the
-//! answers as they get ready (`frames`). Calls that wait together share a TLS record, a system call and a wake-up on either side.
-//! HTTP/2 gives the same, at nearly twice the processor time of HTTP/1.1 for each call.
+//! A channel is one endless HTTP request. Its headers name the two nodes, its body carries the calls, and the response
+//! body carries the results as they complete (`frames`). Calls that are queued together share a TLS record, a system
+//! call and a wake-up on each side. HTTP/2 offers the same at nearly twice the CPU time per call.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -29,18 +29,19 @@ use ringmaster_platform::{host, task};
 use ringmaster_trust::simulated::{self, Caller};
 use ringmaster_trust::{Credentials, Expected, Identity, causes, dial};
 
-/// Where a channel is opened. The number is that of the format of its frames and their bodies.
+/// The path that opens a channel. The number is the version of the frame and body format.
 pub(super) const PATH: &str = "/peer/1/calls";
-/// A channel is not given up while it is younger: its first answer takes four round trips, and a heartbeat has time for one.
+/// A younger channel is never marked as suspect: its first response takes four round trips, and a heartbeat's timeout
+/// allows for one.
 const YOUNG: Duration = Duration::from_millis(400);
 const MAX_REFUSAL_BYTES: usize = 4096;
 
-/// Where the answer to a call goes, and its place among those in hand.
+/// The sender for a call's response, and the call's in-flight permit.
 type Waiting = (oneshot::Sender<Result<Bytes, CallError>>, OwnedSemaphorePermit);
 
 /// The connection ends when this is dropped.
 pub(super) struct Channel {
-    /// Bounded by the places.
+    /// Bounded by `permits`.
     queue: mpsc::UnboundedSender<Queued>,
     places: Arc<Semaphore>,
     next_number: AtomicU64,
@@ -50,11 +51,11 @@ pub(super) struct Channel {
     _task: AbortOnDropHandle<()>,
 }
 
-/// Between callers and the task of the connection.
+/// State shared by the callers and the connection's task.
 struct Shared {
-    /// When bytes came last.
+    /// When bytes last arrived.
     heard: Mutex<Instant>,
-    /// Why it has ended, as a call is told that was not sent.
+    /// The reason why the connection ended, as reported to calls that were not sent.
     end: OnceLock<CallError>,
 }
 
@@ -72,12 +73,12 @@ enum Queued {
 /// Calls that were sent, by number.
 type Unanswered = Arc<Mutex<HashMap<u64, Waiting>>>;
 
-/// A call for as long as its caller waits. Who gives up cancels it, and suspects a channel that was silent for the second half of
-/// his wait.
+/// Cancels a call whose caller gives up. It also marks the channel as suspect if nothing arrived during the second half
+/// of the wait.
 struct Awaited<'a> {
     channel: &'a Channel,
     since: Instant,
-    /// Once it is in the queue.
+    /// Set once the call is queued.
     number: Option<u64>,
     is_over: bool,
 }
@@ -103,7 +104,7 @@ impl Channel {
             Connection { queued: Some(queued), unanswered: Unanswered::default(), shared: Arc::clone(&shared) };
         let task = task::spawn(async move {
             let Err(end) = task.run(&credentials, &target, headers).await;
-            // Callers look at it when the task has let go of their calls.
+            // Callers read the reason after the task has dropped their senders.
             task.shared.end.get_or_init(|| end);
         });
         Self {
@@ -117,19 +118,19 @@ impl Channel {
         }
     }
 
-    /// Whether new calls are to take it. Those under way go on in any case.
+    /// Whether new calls should use this channel. Calls in flight continue regardless.
     pub(super) fn is_usable(&self) -> bool {
         !self.queue.is_closed() && !self.is_suspect.load(Ordering::Relaxed)
     }
 
-    /// Calls are sent in the order in which they are first polled. One whose caller gives up before that is left out.
+    /// Calls are sent in the order in which they are first polled. A call that is dropped before it is sent is skipped.
     pub(super) async fn call(&self, call: Call, body: Bytes) -> Result<Bytes, CallError> {
         let mut awaited = Awaited { channel: self, since: Instant::now(), number: None, is_over: false };
         let place = Arc::clone(&self.places).acquire_owned().await.map_err(|_| closed())?;
         let number = *awaited.number.insert(self.next_number.fetch_add(1, Ordering::Relaxed));
         let ((answer, answered), is_sent) = (oneshot::channel(), Arc::<AtomicBool>::default());
         let frame = Frame { number, kind: call as u8, body };
-        // Where the channel has ended it is dropped, like one that was in the queue.
+        // If the channel has ended, the call is dropped and fails like any other unsent call.
         drop(self.queue.send(Queued::Call {
             frame,
             lane: call.lane(),
@@ -161,7 +162,7 @@ trait Answers: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + U
 impl<B: Body<Data = Bytes, Error: Into<Box<dyn Error + Send + Sync>>> + Unpin> Answers for B {}
 
 struct Connection {
-    /// Until the other side has accepted the channel: a call that it refuses has not arrived.
+    /// Calls stay here until the peer has accepted the channel, so that a refusal means that none was delivered.
     queued: Option<mpsc::UnboundedReceiver<Queued>>,
     unanswered: Unanswered,
     shared: Arc<Shared>,
@@ -194,7 +195,7 @@ impl Connection {
         request.headers_mut().insert(header::HOST, host);
         let exchange =
             async { self.converse(sender.send_request(request).await.map_err(|error| failed(&error))?, accept).await };
-        // What came before its end is still read, and then the reader is told why no more comes.
+        // After the connection ends, the reader still gets the buffered data and then the error.
         let drive = async {
             drop(driver.await);
             future::pending().await
@@ -232,14 +233,14 @@ impl Connection {
                 frames.next().map_err(|why| CallError::Unreachable(why.into()))?
             {
                 let Some((answer, _place)) = self.unanswered.lock().remove(&number) else { continue };
-                // Whoever gave up is gone.
+                // The caller may have given up.
                 drop(answer.send(if kind == ANSWER { Ok(body) } else { Err(CallError::Refused(text(&body))) }));
             }
         }
     }
 }
 
-/// The answers to come, or why there will be none.
+/// Returns the response body if the peer has accepted the channel.
 async fn accepted<B: Answers>(response: Response<B>) -> Result<B, CallError> {
     let (status, body) = (response.status(), response.into_body());
     if status.is_success() {
@@ -247,7 +248,7 @@ async fn accepted<B: Answers>(response: Response<B>) -> Result<B, CallError> {
     }
     let why = Limited::new(body, MAX_REFUSAL_BYTES).collect().await;
     let why = why.map_or_else(|_| status.to_string(), |why| text(&why.to_bytes()));
-    // Somebody else is at this address.
+    // A misdirected request means that another node has this address.
     Err(if status == StatusCode::MISDIRECTED_REQUEST { CallError::Unreachable(why) } else { CallError::Refused(why) })
 }
 
@@ -255,13 +256,13 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Each item holds the calls that were waiting.
+/// Encodes the queued calls. Each item is a batch of frames.
 fn write_calls(queued: mpsc::UnboundedReceiver<Queued>, unanswered: Unanswered) -> impl Stream<Item = Bytes> + Send {
     stream::unfold((queued, unanswered), |(mut queued, unanswered)| async move {
         let (mut next, mut bytes) = (Some(queued.recv().await?), BytesMut::new());
         if matches!(next, Some(Queued::Call { lane: Lane::Forward | Lane::Ask, .. })) {
-            // Requests come in bursts: those that are here already go along. In a task of its own, because hyper polls a body
-            // again at once, which ends a yield.
+            // Requests come in bursts, so yield to let more of them join the batch. This needs a separate task, because
+            // hyper polls a body again immediately, which ends a yield.
             drop(task::spawn(tokio::task::yield_now()).await);
         }
         while let Some(one) = next {

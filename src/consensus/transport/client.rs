@@ -1,4 +1,4 @@
-//! The peer transport, calling side: one [`Channel`] for each node and lane, opened when it is needed.
+//! The calling side of the peer transport: one [`PeerChannel`] for each node and lane, opened on demand.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,16 +17,16 @@ use ringmaster_trust::Credentials;
 
 pub(super) const FROM: &str = "ringmaster-from";
 pub(super) const TO: &str = "ringmaster-to";
-/// The version of the calls that the sender speaks.
+/// Carries the sender's version of the peer protocol.
 pub(super) const SPOKEN: &str = "ringmaster-protocol";
 pub(super) const CLUSTER: &str = "ringmaster-cluster";
 /// Absent in the original generation.
 pub(super) const GENERATION: &str = "ringmaster-generation";
 
-/// A channel is closed after so long without a call, because a firewall may have forgotten it.
+/// An idle channel is closed after this time, because a firewall may have dropped its state.
 const IDLE: Duration = Duration::from_secs(20);
 
-/// The way to the other nodes over the network.
+/// Makes calls to other nodes over HTTP channels.
 pub(crate) struct HttpPeers {
     node: NodeId,
     cluster: KnownCluster,
@@ -36,7 +36,7 @@ pub(crate) struct HttpPeers {
 
 struct Kept {
     channel: Arc<Channel>,
-    /// What it said of this node when it was opened: the cluster, and the generation of the certificate.
+    /// The cluster id and the generation of the credentials with which the channel was opened.
     shown: (Option<ClusterId>, u64),
     used: Instant,
 }
@@ -46,11 +46,10 @@ impl HttpPeers {
         Self { node, cluster, credentials: credentials.clone(), channels: Mutex::default() }
     }
 
-    /// One that is replaced ends with its last call.
+    /// Returns a usable channel, opening one if necessary. A replaced channel closes after its last call.
     fn channel(&self, target: &Target, lane: Lane) -> Arc<Channel> {
         let (key, now) = ((target.clone(), lane), Instant::now());
         let shown = (self.cluster.get(), self.credentials.generation());
-        // Each change is one step.
         let mut channels = self.channels.lock();
         channels.retain(|_, kept| kept.shown == shown && now < kept.used + IDLE && kept.channel.is_usable());
         let kept = channels.entry(key).or_insert_with(|| {
@@ -87,7 +86,7 @@ impl Peers for HttpPeers {
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let channel = self.channel(target, call.lane());
         Box::pin(async move {
-            // The other side would end the channel, and the calls of others with it.
+            // The peer would close the channel, which would fail all other calls on it.
             if body.len() > MAX_BODY_BYTES {
                 return Err(CallError::Refused(format!("the call is larger than {MAX_BODY_BYTES} bytes")));
             }

@@ -1,7 +1,7 @@
-//! How far away the followers are, by the round trips of heartbeats, and of the question for their status, which waits for no disk.
+//! The round-trip times to followers, measured by heartbeats and status calls, which wait for no disk.
 //!
-//! Nearby, what a call costs is processor time, and one call at a time makes the largest batches. Far away it is the wait, and
-//! several are under way at once.
+//! For a nearby follower, CPU time dominates, and one call at a time gives the largest batches. For a distant one,
+//! latency dominates, so several calls are in flight.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,12 +11,13 @@ use tokio::time::Instant;
 
 use ringmaster_domain::NodeId;
 
-/// A round trip from here on is a distance. Eyeballed: in one room the shortest of some is below it, however busy the machines are.
+/// A follower counts as distant from this round-trip time. It is an estimate: within one site, the minimum of several
+/// samples stays below it even under load.
 const FAR: Duration = Duration::from_millis(4);
-/// The shortest round trip of this period and the one before counts, because load only ever adds to one.
+/// The minimum over the current and the previous period is used, because load can only lengthen a round trip.
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// By follower.
+/// The minimum recent round-trip time to each follower.
 #[derive(Debug, Default)]
 pub(crate) struct Distances(Mutex<BTreeMap<NodeId, Shortest>>);
 
@@ -28,7 +29,7 @@ struct Shortest {
 }
 
 impl Shortest {
-    /// Nothing where it has stopped answering.
+    /// `None` if the follower has stopped responding.
     fn get(&self) -> Option<Duration> {
         (self.since.elapsed() < 2 * PERIOD).then(|| self.now.min(self.before))
     }
@@ -49,7 +50,8 @@ impl Distances {
         self.lock().get(&follower).and_then(Shortest::get).is_some_and(|round_trip| round_trip >= FAR)
     }
 
-    /// The round trip to the nearer half of the followers that answer, which a commit waits for. Nothing where those are near.
+    /// The round trip to the nearer half of the responding followers, which a commit waits for. `None` if it is below
+    /// the threshold.
     pub(crate) fn to_majority(&self) -> Option<Duration> {
         let mut all: Vec<_> = self.lock().values().filter_map(Shortest::get).collect();
         all.sort_unstable();
@@ -57,7 +59,6 @@ impl Distances {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Shortest>> {
-        // Each change is one step.
         self.0.lock()
     }
 }

@@ -1,24 +1,25 @@
-//! What travels on a channel between two nodes: calls one way, answers the other, each in a frame.
+//! The frame format of calls and responses on a channel between two nodes.
 //!
 //! ```text
 //! length of the rest 4 | number of the call 8 | kind 1 | body
 //! ```
 //!
-//! Integers are big-endian. The kind of a call is its [`Call`](super::Call), or [`CANCEL`]; that of an answer [`ANSWER`] or [`REFUSAL`].
+//! Integers are big-endian. The kind of a call is its [`PeerCallKind`](super::PeerCallKind), or [`CANCEL`]. The kind of
+//! a response is [`RESPONSE`] or [`REFUSAL`].
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use tokio_util::codec::{Decoder, LengthDelimitedCodec};
 
 use super::MAX_BODY_BYTES;
 
-/// Calls of one channel without an answer. Four entries of the log hold as many proposals.
+/// Maximum calls in flight per channel. Four log entries hold this many proposals.
 pub(super) const MAX_IN_HAND: usize = 1024;
-/// Nobody waits for the call of this number any more. It is answered all the same, which frees its place.
+/// Cancels the call with this number. The call still gets a response, which frees its permit.
 pub(super) const CANCEL: u8 = 0;
 pub(super) const ANSWER: u8 = 0;
-/// Its body is one sentence.
+/// The body is an error message.
 pub(super) const REFUSAL: u8 = 1;
-/// Frames that are ready go out in one write until they are so many bytes: more would save nothing.
+/// Ready frames are batched into one write up to this size; larger batches would save nothing.
 pub(super) const ENOUGH_BYTES: usize = 64 * 1024;
 const HEAD_BYTES: usize = 9;
 
@@ -40,7 +41,7 @@ impl Frame {
     }
 }
 
-/// Makes frames of bytes, however those were cut.
+/// Decodes frames from bytes that may be split anywhere.
 pub(super) struct FrameReader {
     codec: LengthDelimitedCodec,
     bytes: BytesMut,
@@ -56,10 +57,10 @@ impl FrameReader {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Nothing until the next one is whole.
+    /// Returns `None` until the next frame is complete.
     ///
     /// # Errors
-    /// Where its length is none of a frame. What follows cannot be read then.
+    /// When a frame's length is invalid. The rest of the stream is then unreadable.
     pub(super) fn next(&mut self) -> Result<Option<Frame>, &'static str> {
         match self.codec.decode(&mut self.bytes) {
             Ok(None) => Ok(None),

@@ -1,11 +1,11 @@
 //! Calls between directory nodes.
 //!
-//! [`Peers`] is all that the rest of consensus knows of the network, and [`Inbound`] is all that the network knows of
-//! it. The transport between the two has a channel for many calls at once (`client`, `channel`;
-//! `server`, `answers`).
+//! The rest of consensus makes calls through [`PeerTransport`], and receives them through [`PeerCallHandler`]. A
+//! channel multiplexes many calls: `client` and `channel` are its calling side, `server` and `responses` its serving
+//! side.
 //!
-//! Calls travel in lanes, each with a channel of its own: on one connection a large append would hold up the heartbeat behind it,
-//! and a snapshot would hold up both.
+//! Calls are divided into lanes, each with its own channel. On a single connection, a large append would delay
+//! heartbeats, and a snapshot would delay both.
 
 mod addresses;
 mod channel;
@@ -36,13 +36,13 @@ pub use self::server::{AnswerBody, MemberCalls};
 use ringmaster_domain::{ClusterId, NodeId};
 use ringmaster_types::Generation;
 
-/// The version of the calls between nodes, which each of them carries. It rises where an older node would misread a call
-/// or an answer; what such a node may pass over (a new field, a new call) needs no new version. Two neighbouring versions
-/// understand each other, so that a cluster can be upgraded node by node.
+/// The version of the peer protocol, which every caller sends. Raise it if an older node would misread a call or
+/// response; a new field or call needs no new version. Adjacent versions are compatible, so a cluster can be upgraded
+/// node by node.
 pub(crate) const PROTOCOL: u64 = if cfg!(feature = "next-schema") { 2 } else { 1 };
 
 /// # Errors
-/// One sentence for the caller, when it and this node are too far apart.
+/// When the caller's version differs from this node's by more than one.
 fn check_protocol(theirs: u64) -> Result<(), String> {
     if theirs.abs_diff(PROTOCOL) <= 1 {
         return Ok(());
@@ -53,11 +53,11 @@ fn check_protocol(theirs: u64) -> Result<(), String> {
     ))
 }
 
-/// The largest body of a call and of its answer: an append of `Tuning::max_batch_bytes` plus one entry of the largest
-/// size, with room for what is around them.
+/// The largest body of a call or response: `ConsensusTuning::max_batch_bytes`, plus one entry of the largest size, plus
+/// overhead.
 pub(crate) const MAX_BODY_BYTES: usize = 16 << 20;
 
-/// What a node asks another one. The numbers are on the wire, and are never given anew.
+/// The kind of a call between nodes. The numbers are sent on the wire and must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
     Append = 1,
@@ -74,9 +74,9 @@ pub(crate) enum Call {
     Status = 12,
     Change = 13,
     Removed = 14,
-    /// Says what it has, and asks what it has acknowledged.
+    /// Sends the caller's stored position, and asks for the highest one that it has acknowledged.
     Recall = 15,
-    /// Promises to understand a schema, and writes that down.
+    /// Asks the receiver to store a promise to support a schema.
     Promise = 16,
     Hello = 17,
     Form = 18,
@@ -88,9 +88,9 @@ pub(crate) enum Lane {
     Append,
     Vital,
     Snapshot,
-    /// Proposals, from the threads of the floor above.
+    /// Proposals, sent from the threads of the layer above.
     Forward,
-    /// What else that floor asks of other nodes: it does not wait where commits do.
+    /// Other requests of the layer above, which must not queue behind commits.
     Ask,
     Work,
 }
@@ -130,16 +130,17 @@ impl Call {
         }
     }
 
-    /// Whether it goes between nodes that may not know of a common cluster yet.
+    /// Whether the call is allowed between nodes that do not share a cluster yet.
     pub(crate) const fn before_forming(self) -> bool {
         matches!(self, Self::Hello | Self::Form)
     }
 }
 
-/// Eyeballed: with a file at a time, a node that is 10 ms away would get no more than 100 pieces of 1 MiB a second.
+/// An estimate. With one file at a time, a node that is 10 ms away would receive at most 100 chunks of 1 MiB per
+/// second.
 pub(crate) const SNAPSHOT_FILES_AT_ONCE: usize = 4;
 
-/// Where a call goes.
+/// The id and address of the node to call.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Target {
     pub id: NodeId,
@@ -147,16 +148,16 @@ pub(crate) struct Target {
     pub address: String,
 }
 
-/// Why a call has no answer.
+/// The failure of a call to another node.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CallError {
     /// No connection: the call did not arrive.
     #[error("it cannot be reached: {0}")]
     Unreachable(String),
-    /// It may have arrived.
+    /// The call may have arrived.
     #[error("it did not respond: {0}")]
     Broken(String),
-    /// It arrived and was answered with an error.
+    /// The peer responded with an error.
     #[error("{0}")]
     Refused(String),
 }
@@ -181,7 +182,7 @@ impl KnownCluster {
     }
 }
 
-/// The way to the other nodes.
+/// Makes calls to other nodes.
 pub(crate) trait Peers: Send + Sync + 'static {
     fn call(
         &self,
@@ -192,7 +193,7 @@ pub(crate) trait Peers: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<Bytes, CallError>>;
 }
 
-/// A call that arrived, from a directory node that has proven who it is and means this one.
+/// A call from an authenticated directory node that is addressed to this node.
 #[derive(Debug)]
 pub(crate) struct Arrived {
     pub from: NodeId,
@@ -202,19 +203,19 @@ pub(crate) struct Arrived {
     pub body: Bytes,
 }
 
-/// The node behind a transport.
+/// Handles the calls that the transport receives.
 pub(crate) trait Inbound: Send + Sync + 'static {
-    /// An `Err` is one sentence for the caller, who gets it as [`CallError::Refused`].
+    /// An `Err` reaches the caller as [`PeerCallError::Refused`].
     fn serve(&self, arrived: Arrived) -> BoxFuture<'static, Result<Bytes, String>>;
 }
 
-/// A body. MessagePack with names, so that a field can be added.
+/// Encodes a body as MessagePack with field names, so that fields can be added.
 pub(crate) fn encode(value: &impl Serialize) -> Bytes {
     rmp_serde::to_vec_named(value).expect("a value in memory can be written").into()
 }
 
 /// # Errors
-/// One sentence for the other side.
+/// When the body is malformed.
 pub(crate) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
     rmp_serde::from_slice(body).map_err(|error| format!("the body cannot be read: {error}"))
 }

@@ -1,4 +1,4 @@
-//! openraft's network over [`Peers`].
+//! openraft's network over [`PeerTransport`].
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -42,17 +42,17 @@ const PIECE_TIMEOUT: Duration = Duration::from_secs(20);
 
 type C = TypeConfig;
 
-/// Snapshots that are being sent: to whom, how many bytes are there, and how many in all. For people to watch.
+/// The progress of outgoing snapshots, by receiver.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sending(Arc<Mutex<Transfers>>);
 
-/// How long a transfer that broke off may take to go on: a process that was killed is back by then.
+/// How long an interrupted transfer may take to resume. A killed process has restarted by then.
 const RETURN: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 struct Transfers {
     under_way: BTreeMap<NodeId, Transfer>,
-    /// Those that have ended, with the time until which they are counted, and of how many bytes all was.
+    /// For each ended transfer, the end of its grace period and its total bytes.
     ended: BTreeMap<NodeId, (Instant, u64)>,
 }
 
@@ -68,8 +68,8 @@ impl Sending {
         self.lock().under_way.get(&node).map(|transfer| (transfer.there, transfer.all))
     }
 
-    /// The bytes of the largest one that somebody is busy with: it is on its way, or broke off so lately that it may go on, or what
-    /// was written meanwhile is still followed.
+    /// The size of the largest snapshot still in use: it is being sent, its transfer may resume, or its receiver is
+    /// still catching up with the log.
     pub(crate) fn of_late(&self) -> Option<u64> {
         let mut transfers = self.lock();
         transfers.ended.retain(|_, (until, _)| *until > Instant::now());
@@ -90,7 +90,7 @@ impl Sending {
     pub(crate) fn end(&self, node: NodeId, arrived: bool) {
         let mut transfers = self.lock();
         if let Some(Transfer { began, all, .. }) = transfers.under_way.remove(&node) {
-            // To follow what was written meanwhile takes no longer than it took.
+            // Catching up with the entries written during the transfer takes at most as long as the transfer.
             let counted = if arrived { began.elapsed() } else { RETURN };
             transfers.ended.insert(node, (Instant::now() + counted, all));
         }
@@ -115,11 +115,11 @@ impl Drop for SnapshotSendGuard<'_> {
     }
 }
 
-/// This node, which hears what another one remembers of it before the two count on each other.
+/// Checks with a peer that this node's disk was not rolled back, before the two exchange votes or entries.
 pub(crate) trait Introduction: Send + Sync + 'static {
     fn is_introduced(&self, to: NodeId) -> bool;
 
-    /// An `Err` says why nothing may go there yet.
+    /// An `Err` says why no call may be sent to the peer yet.
     fn introduce(self: Arc<Self>, to: Target) -> BoxFuture<'static, Result<(), String>>;
 }
 
@@ -132,12 +132,12 @@ pub(crate) trait SnapshotGuard: Send + Sync + 'static {
 pub(crate) struct Network {
     pub peers: Arc<dyn Peers>,
     pub addresses: Arc<KnownAddresses>,
-    /// Not held: the node holds openraft, which holds this.
+    /// Weak, because the node owns openraft, which owns this factory.
     pub introduction: Weak<dyn Introduction>,
     pub guard: Weak<dyn SnapshotGuard>,
     pub tasks: Tasks,
     pub sending: Sending,
-    /// What the others acknowledge is noted here.
+    /// Records the peers' acknowledgements.
     pub recollections: Arc<Recollections>,
     pub snapshot_pieces: Pieces,
     pub turns: Arc<Turns>,
@@ -156,7 +156,7 @@ pub(crate) struct Client {
     sending: Sending,
     recollections: Arc<Recollections>,
     target: Target,
-    /// Of heartbeats.
+    /// Set only in a client for heartbeats.
     turn: Option<Turn>,
     pacing: Arc<Pacing>,
     distances: Arc<Distances>,
@@ -197,7 +197,7 @@ impl RaftNetworkFactory<C> for Network {
 }
 
 impl Client {
-    /// It may have moved since this client was made.
+    /// Looks up the current address, because the peer may have moved since this client was created.
     fn target(&self) -> Target {
         let address = self.addresses.of(self.target.id);
         Target { id: self.target.id, address: address.unwrap_or_else(|| self.target.address.clone()) }
@@ -210,7 +210,7 @@ impl Client {
         timeout: Duration,
     ) -> Result<T, RPCError<C>> {
         let target = self.target();
-        // A pre-vote binds nobody.
+        // A pre-vote is not binding, so it needs no rollback check.
         if call != Call::PreVote
             && let Some(node) = self.introduction.upgrade()
             && !node.is_introduced(target.id)
@@ -220,7 +220,7 @@ impl Client {
         }
         let answer = self.peers.call(&target, call, encode(request), timeout).await;
         let body = answer.map_err(|error| match error {
-            // Both wait a little before they try again; a broken connection is tried again at once.
+            // openraft backs off after `Unreachable`, and retries a network error immediately.
             CallError::Unreachable(_) | CallError::Refused(_) => {
                 RPCError::Unreachable(Unreachable::from_string(format!("node {}: {error}", self.target.id)))
             }
@@ -229,7 +229,7 @@ impl Client {
         decode(&body).map_err(|text| network_error(&format!("node {}: {text}", self.target.id)))
     }
 
-    /// An append, or a heartbeat of which there is one `every` so often.
+    /// Sends an append or a heartbeat. `interval` is the heartbeat interval.
     async fn append(&self, rpc: AppendEntriesRequest<C>, every: Duration) -> Result<AppendResult<C>, RPCError<C>> {
         let (vote, prev, last) = (rpc.vote, rpc.prev_log_id, rpc.last_log_id());
         let rpc = WireAppendRequest::from(rpc);

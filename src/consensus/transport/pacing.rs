@@ -1,16 +1,16 @@
-//! When a follower gets entries and hears of commits: at once where somebody waits for it, and else many at a time.
+//! Delays and batches entries and commit indexes for followers that no client is waiting for.
 //!
 //! A call, a sync and a write to the state cost a follower nearly the same for one entry as for ten. So under load:
 //!
-//! - A follower whose answer came after the commit was not needed for the majority. Its next call waits until [`ENTRIES_LAG`] after the
-//!   last one, and carries all that came meanwhile. Those who made the last majority never wait. Where one of them fails, a commit
-//!   is late by that at the most, once.
-//! - A follower hears how far the log is committed once in [`COMMIT_LAG`], and applies all of that together.
+//! - A follower that responded after the commit was not needed for the quorum. Its next append is sent [`ENTRIES_LAG`]
+//!   after the last one, with all entries since. Followers in the last quorum are never delayed. If one of them fails,
+//!   one commit is late by at most that time.
+//! - A follower receives a new commit index once per [`COMMIT_LAG`], and applies those entries together.
 //!
-//! A follower that serves reads is left out of both, because its readers wait until it has applied the log. So is one that
-//! lacks more than one call holds.
+//! Neither delay applies to a follower that serves reads, because its readers wait for it to apply the log, or to a
+//! follower that lags by more than one append.
 //!
-//! Raft allows any message to be late, and a commit index to be an older one: none of this bears on safety.
+//! Safety is not affected, because Raft tolerates late messages and old commit indexes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,25 +25,26 @@ use super::super::published::Published;
 use super::super::types::{LogId, TypeConfig};
 use ringmaster_domain::NodeId;
 
-/// For how long entries are kept from a follower that nobody waits for.
+/// How long entries are delayed for a follower outside the quorum.
 const ENTRIES_LAG: Duration = Duration::from_millis(20);
-/// The same for the news of their commit. With 10 ms for both, 16 writers were 8 % slower.
+/// How long a new commit index is delayed. With 10 ms for both delays, 16 writers were 8 % slower.
 const COMMIT_LAG: Duration = Duration::from_millis(40);
-/// There is load where entries come more often than this, for longer than a burst: a leaky bucket. Without load nothing is gained
-/// by keeping a follower behind. Eyeballed.
+/// The leak interval of a leaky bucket (an estimate): the leader is under load if entries arrive more often than this
+/// for longer than a burst. Without load, delays gain nothing.
 const SELDOM: Duration = Duration::from_millis(10);
 const BURST: u32 = 32;
-/// A call that only tells of a commit waits so long for entries to go with, because the next ones would wait for its answer.
+/// An append that carries only a commit index waits this long for entries, which would otherwise have to wait for its
+/// response.
 const MOMENT: Duration = Duration::from_millis(1);
-/// A follower counts as one that serves reads for so long after one, and for half of that at least. Eyeballed.
+/// A follower counts as serving reads for between half and all of this time after a read. An estimate.
 const SERVES: Duration = Duration::from_secs(1);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// What the calls to all followers go by.
+/// The pacing state shared by the appends to all followers.
 pub(crate) struct Pacing {
     committed: Box<dyn Fn() -> Option<LogId> + Send + Sync>,
-    /// Followers that have asked for a read index of late, and when.
+    /// The followers that have recently requested a read index, and when.
     reading: Published<BTreeMap<NodeId, Instant>>,
 }
 
@@ -53,7 +54,7 @@ impl Pacing {
         Self { committed: Box::new(committed), reading: Published::default() }
     }
 
-    /// Somebody reads at this follower: what was kept from it goes now.
+    /// Records a read at this follower, which releases its delayed appends.
     pub(crate) fn note_read(&self, follower: NodeId) {
         let known = self.reading.get();
         if known.get(&follower).is_none_or(|at| at.elapsed() > SERVES / 2) {
@@ -73,7 +74,8 @@ impl Pacing {
         }
     }
 
-    /// openraft's requests for a follower, as they are to be sent. None is to be asked for after one that was not accepted in full.
+    /// Paces openraft's requests for a follower. The stream must not be polled after a request that was not fully
+    /// accepted.
     pub(super) fn of(
         self: Arc<Self>,
         follower: NodeId,
@@ -97,20 +99,20 @@ struct Paced<S> {
     pacing: Arc<Pacing>,
     follower: NodeId,
     requests: Fuse<S>,
-    /// The last entry that was sent. Nothing before the first call.
+    /// The last entry that was sent. `None` before the first call.
     there: Option<Option<LogId>>,
-    /// Where the last call had entries: when the next one is due at the latest.
+    /// The latest time for the next append, if the last one carried entries.
     next_entries: Option<Instant>,
-    /// The commit that it knows of, and when the next one is due.
+    /// The commit index last sent to the follower, and when the next one is due.
     told: (Option<LogId>, Instant),
-    /// When the bucket is empty, see [`SELDOM`].
+    /// When the leaky bucket will be empty; see [`LOAD_INTERVAL`].
     drained: Instant,
 }
 
 impl<S: Stream<Item = Request> + Unpin> Paced<S> {
     async fn next(&mut self) -> Option<Request> {
         let (pacing, follower, (told, due)) = (&*self.pacing, self.follower, self.told);
-        // Raft has not counted its answer yet.
+        // Raft has not counted this follower's response yet, so a commit shows that the quorum did not need it.
         if let Some(due) = self.next_entries
             && Some((pacing.committed)()) >= self.there
         {
@@ -136,7 +138,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
         self.drained = (self.drained.max(now) + added).min(now + SELDOM * BURST * 2);
         let lag = |under_load| if self.drained > now + SELDOM * BURST { under_load } else { Duration::ZERO };
         let catches_up = request.leader_commit > last;
-        // Where its entries are not committed yet, another request follows when they are.
+        // If the request has uncommitted entries, the commit index can wait: another request follows when they commit.
         if request.leader_commit < last && now < due && !pacing.serves_reads(follower) {
             request.leader_commit = told;
         } else if request.leader_commit > told {
@@ -175,7 +177,7 @@ mod tests {
     }
 
     impl Leader {
-        /// One that has just sent so many entries up to 106, and has told that 105 is committed.
+        /// Creates a leader that has just sent `entries` entries up to index 106, with commit index 105.
         async fn after(entries: u64) -> Self {
             let committed = Arc::new(AtomicU64::new(105));
             let seen = Arc::clone(&committed);
@@ -201,7 +203,7 @@ mod tests {
             self
         }
 
-        /// How many entries, which commit, and after how long.
+        /// Returns the next request's number of entries, commit index and delay.
         async fn sends(&mut self) -> (usize, u64, Duration) {
             let begun = Instant::now();
             let request = self.sent.next().await.expect("there is one");

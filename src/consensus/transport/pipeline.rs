@@ -1,4 +1,5 @@
-//! The appends to one follower as one ordered stream, with several under way where it is far (Raft dissertation 10.2.2).
+//! Sends the appends to one follower as an ordered stream, pipelined if the follower is distant (Raft dissertation
+//! 10.2.2).
 //!
 //! While an append is in flight, the next request is taken only once the log has grown. Requests that carry only a commit index
 //! would otherwise fill the window.
@@ -14,9 +15,10 @@ use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 
 use super::super::types::{LogId, TypeConfig as C};
 
-/// The most appends without an answer: twice the entries that a leader has under way, for a follower beyond the majority.
+/// Maximum appends in flight. This is twice the leader's entries in flight, to allow for a follower more distant than
+/// the quorum.
 const WINDOW: usize = 8;
-/// None follows behind so many bytes, because on a slow link its time would run out while it waits for them.
+/// No append is sent while this many bytes are in flight, because on a slow link it would time out behind them.
 const WINDOW_BYTES: usize = 1 << 20;
 
 type Request = AppendEntriesRequest<C>;
@@ -25,11 +27,11 @@ pub(super) type Answers<'s> = BoxStream<'s, Result<AppendResult<C>, RPCError<C>>
 /// An append as it was sent.
 struct Sent {
     bytes: usize,
-    /// Whether an earlier one had no answer yet.
+    /// Whether an earlier append was still in flight.
     follows: bool,
 }
 
-/// The answers to openraft's `requests` in their order, up to the first that is not a full success.
+/// Returns the responses to openraft's `requests` in order, up to the first that is not a full success.
 ///
 /// `next` waits for a log entry after the given one. If it returns `None`, the responses in flight are awaited first.
 pub(super) fn answers<'s, F>(
@@ -61,8 +63,8 @@ where
             return if requests.is_done() { Poll::Ready(None) } else { Poll::Pending };
         };
         let answer = answer.and_then(|answer| match answer {
-            // It may have overtaken the one before, on a new connection. After that one's success openraft would take a conflict
-            // for a follower that has lost entries, and stop.
+            // This append may have overtaken its predecessor on a new connection. After the predecessor's success,
+            // openraft would conclude from a conflict that the follower has lost entries, and stop.
             Err(AppendError::Conflict { .. }) if sent.follows => {
                 Err(RPCError::Network(NetworkError::from_string("an append arrived out of order")))
             }
@@ -97,7 +99,7 @@ mod tests {
         LogId::new(LeaderId { term: 3, node_id: 2 }, index)
     }
 
-    /// With one entry of so many bytes, or none.
+    /// Builds a request with one entry of `bytes` bytes, or without entries.
     fn request(behind: u64, bytes: Option<usize>) -> Request {
         let entry =
             |bytes| Entry { log_id: at(behind + 1), payload: EntryPayload::Normal(Blob(vec![0; bytes].into())) };
@@ -105,7 +107,8 @@ mod tests {
         Request { vote: Vote::new_committed(3, 2), prev_log_id: Some(at(behind)), entries, leader_commit: None }
     }
 
-    /// Sixteen appends of `bytes` each; the one behind entry `conflict` is refused. With the round trips that it took.
+    /// Sends sixteen appends of `bytes` each; the one after entry `conflict` is refused. Also returns the number of
+    /// round trips.
     async fn run(is_far: bool, bytes: usize, conflict: u64) -> (Answers, u64) {
         let requests = (0..16).map(move |index| request(index, Some(bytes)));
         let send = |request: AppendEntriesRequest<C>| async move {

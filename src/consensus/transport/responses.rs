@@ -1,4 +1,4 @@
-//! One connection from another node that carries many calls at once: the answering end.
+//! The serving side of a channel: a connection from another node that multiplexes calls.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -15,20 +15,20 @@ use super::MAX_BODY_BYTES;
 use super::frames::{ANSWER, CANCEL, ENOUGH_BYTES, Frame, FrameReader, MAX_IN_HAND, REFUSAL};
 use ringmaster_listener::Arriving;
 
-/// No more calls are read while so many bytes of them are in hand.
+/// No more calls are read while those in flight total this many bytes.
 const MAX_BYTES_IN_HAND: usize = 2 * MAX_BODY_BYTES;
 
 type BoxError = Box<dyn Error + Send + Sync>;
-/// The answer to a call, or one sentence on why it is refused.
+/// Resolves to a call's response, or to the reason for refusing it.
 pub(super) type Served = BoxFuture<'static, Result<Bytes, String>>;
 
-/// The body of a channel's response. Whoever polls it reads the calls and works on them; they end with the connection.
+/// The body of a channel's response. Polling it reads and runs the calls, so they end with the connection.
 pub(super) struct Answers<S> {
-    /// Nothing after its end.
+    /// `None` once the request body has ended.
     calls: Option<Arriving>,
     frames: FrameReader,
     serve: S,
-    /// Each gives the bytes of its call, and its answer.
+    /// Each future yields the size of its call and the response frame.
     in_hand: FuturesUnordered<BoxFuture<'static, (usize, Frame)>>,
     bytes_in_hand: usize,
     cancels: HashMap<u64, AbortHandle>,
@@ -47,9 +47,9 @@ impl<S: Fn(u8, Bytes) -> Served> Answers<S> {
         }
     }
 
-    /// Takes in the calls that have come, as far as there is room.
+    /// Starts the calls that have arrived, up to the in-flight limits.
     fn read(&mut self, cx: &mut Context<'_>) -> Result<(), BoxError> {
-        // One more than a caller sends, so that one with all its places taken is still heard when it cancels.
+        // Allow one more than the caller's limit, so that a caller at its limit can still cancel.
         while self.in_hand.len() <= MAX_IN_HAND && self.bytes_in_hand < MAX_BYTES_IN_HAND {
             if let Some(frame) = self.frames.next()? {
                 self.take(frame);
@@ -79,7 +79,8 @@ impl<S: Fn(u8, Bytes) -> Served> Answers<S> {
 fn answer(number: u64, served: Result<Bytes, String>) -> Frame {
     match served {
         Ok(body) if body.len() <= MAX_BODY_BYTES => Frame { number, kind: ANSWER, body },
-        // Not a refusal, because the call has taken effect. Nothing decodes from no bytes, so its outcome is unknown.
+        // An oversized response must not become a refusal, because the call has taken effect. An empty body fails to
+        // decode, so the caller treats the outcome as unknown.
         Ok(_) => Frame { number, kind: ANSWER, body: Bytes::new() },
         Err(why) => Frame { number, kind: REFUSAL, body: why.into() },
     }

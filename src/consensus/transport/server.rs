@@ -1,5 +1,5 @@
-//! The peer transport, answering side: who may open a channel. The port is the cluster's: file servers and other members
-//! call at it as well, and what is no call between directory nodes goes on to the floor above.
+//! The serving side of the peer transport, which authenticates channels. File servers and other members use the same
+//! port; their requests are passed to the layer above.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -26,7 +26,7 @@ use ringmaster_platform::task;
 use ringmaster_trust::{Credentials, Identity, Proven};
 use ringmaster_types::Generation;
 
-/// What the paths of all calls between directory nodes begin with.
+/// The path prefix of all calls between directory nodes.
 const PREFIX: &str = "/peer/";
 
 struct Server {
@@ -36,7 +36,7 @@ struct Server {
     others: Option<Arc<dyn MemberCalls>>,
 }
 
-/// Who has opened a channel.
+/// The node that has opened a channel.
 struct Caller {
     proven: Proven,
     node: NodeId,
@@ -44,11 +44,11 @@ struct Caller {
     generation: Generation,
 }
 
-/// The body of an answer.
+/// The body of a response at the peer port.
 pub type AnswerBody = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 
-/// Answers the calls of members that are none between directory nodes. What the caller has [`Proven`] is among
-/// the extensions of the request; who has proven none, has none.
+/// Handles requests at the peer port other than calls between directory nodes. If the caller has a trusted certificate,
+/// the request's extensions contain its [`AuthenticatedPeer`].
 pub trait MemberCalls: Send + Sync + 'static {
     fn answer(&self, request: Request<Arriving>) -> BoxFuture<'static, Response<AnswerBody>>;
 }
@@ -59,7 +59,7 @@ impl fmt::Debug for dyn MemberCalls {
     }
 }
 
-/// Answers peers until the runtime ends.
+/// Serves peers until the runtime ends.
 ///
 /// # Errors
 /// When the socket cannot be used or TLS cannot be set up.
@@ -77,7 +77,7 @@ pub(crate) fn start(
         let server = Arc::clone(&server);
         async move { Ok::<_, Infallible>(server.answer(request).await) }
     });
-    // It ends with the runtime, and nothing in hand is waited for.
+    // The server ends with the runtime, without waiting for requests in flight.
     let never = CancellationToken::new();
     task::spawn(serve_on(socket, gate, Some(tls), service, never, Duration::ZERO));
     Ok(())
@@ -86,7 +86,7 @@ pub(crate) fn start(
 impl Server {
     async fn answer(self: Arc<Self>, mut request: Request<Arriving>) -> Response<AnswerBody> {
         if request.extensions().get::<Proven>().is_some_and(|proven| !self.credentials.believes(proven)) {
-            // Of a connection that began before its authority ended.
+            // The certificate's CA was retired after this connection was opened.
             request.extensions_mut().remove::<Proven>();
         }
         if let Some(others) = self.others.as_ref().filter(|_| !request.uri().path().starts_with(PREFIX)) {

@@ -19,7 +19,7 @@ use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Answers a call with its body; `hold` once it is let go, `refuse` with a refusal.
+/// Responds to a call with its body. The body `hold` waits for `release`, and `refuse` is refused.
 struct Echo {
     held: AtomicUsize,
     let_go: Arc<Semaphore>,
@@ -38,7 +38,7 @@ impl Inbound for Echo {
     }
 }
 
-/// What befalls the connections that there are.
+/// Counts connections, and breaks or silences the open ones.
 #[derive(Default)]
 struct Link {
     connections: AtomicUsize,
@@ -156,7 +156,7 @@ async fn a_call_that_may_have_arrived_is_never_said_not_to_have() {
     assert!(matches!(unsent.await, Err(CallError::Unreachable(_))));
     until(async || pair.ask("again").await.is_ok()).await;
     assert_eq!(pair.held(), 1);
-    // What the other side had in hand has ended with the connection.
+    // The server's in-flight calls have ended with the connection.
     until(async || Arc::strong_count(&pair.echo.let_go) == 1).await;
 }
 

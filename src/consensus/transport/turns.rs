@@ -1,9 +1,9 @@
-//! In what order the others are asked whether this node still leads.
+//! Delays heartbeats to followers that the quorum does not need.
 //!
-//! Each read waits until a majority has said so, and openraft asks all others at once. With three nodes the word of one is enough;
-//! the other one's costs as much again, on three machines, and where many read that is a fifth of all work. So those without whom
-//! there is a majority are held back for a moment, in which many rounds become one. Who answers late is no longer counted on, and
-//! the others are asked at once.
+//! Each read waits for a quorum to confirm the leader, and openraft sends heartbeats to all followers. With three
+//! nodes, one response suffices; the second doubles the cost, which under a heavy read load is a fifth of all work.
+//! Heartbeats to unneeded followers are therefore delayed briefly, which merges many rounds. If a needed follower is
+//! late, another one is called immediately.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -16,28 +16,28 @@ use tokio::time::{sleep, timeout};
 
 use ringmaster_domain::NodeId;
 
-/// By this part of the time between two heartbeats one goes later to those who are not needed.
+/// Heartbeats to followers outside the quorum are delayed by the heartbeat interval divided by this.
 const HELD: u32 = 5;
-/// Who has not answered after this part of it is late.
+/// A follower is late if it has not responded within the heartbeat interval divided by this.
 const LATE: u32 = 10;
 
-/// The others whom a leader sends heartbeats, by node. A leader has a connection to each of them, and so takes each for a voter;
-/// where one is not, a read may have to wait for those who are held back.
+/// The followers that a leader sends heartbeats to. All are assumed to be voters; if one is a learner, a read may have
+/// to wait for a delayed heartbeat.
 #[derive(Debug, Default)]
 pub(crate) struct Turns {
     others: Mutex<BTreeMap<NodeId, Other>>,
-    /// Somebody was late.
+    /// Notified when a follower becomes late or is removed.
     news: Notify,
 }
 
 #[derive(Debug)]
 struct Other {
-    /// Of its client: openraft makes new ones before it drops the old ones.
+    /// Identifies the current client, because openraft creates a new client before it drops the old one.
     number: u64,
     was_on_time: bool,
 }
 
-/// The place of one of them, for as long as there is a client to it.
+/// A follower's entry in the schedule, which lasts as long as its heartbeat client.
 #[derive(Debug)]
 pub(super) struct Turn {
     turns: Arc<Turns>,
@@ -53,7 +53,7 @@ impl Turns {
         Turn { turns: Arc::clone(self), id, number }
     }
 
-    /// Whether there is no majority without it, as far as the others are on time.
+    /// Whether the quorum needs this follower, because too few followers with lower ids were on time.
     fn needs(&self, id: NodeId) -> bool {
         let others = self.lock();
         let needed = others.len().div_ceil(2);
@@ -61,15 +61,15 @@ impl Turns {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Other>> {
-        // Each change is one step.
         self.others.lock()
     }
 }
 
 impl Turn {
-    /// Makes the call once it is this one's turn. There is one `every` so often, at the least.
+    /// Runs the heartbeat `call`, after a delay if the quorum does not need this follower. `interval` is the heartbeat
+    /// interval.
     pub(super) async fn take<T, E>(&self, every: Duration, call: impl Future<Output = Result<T, E>>) -> Result<T, E> {
-        // Who is held back for long enough is asked all the same.
+        // After the delay, the heartbeat is sent even if it is not needed.
         _ = timeout(every / HELD, self.wait()).await;
         let mut call = pin!(call);
         let answer = tokio::select! {
@@ -87,7 +87,7 @@ impl Turn {
     async fn wait(&self) {
         loop {
             let mut news = pin!(self.turns.news.notified());
-            // Registered before the look, so that no change falls between the two.
+            // Register before checking, so that no change is missed.
             news.as_mut().enable();
             if self.turns.needs(self.id) {
                 return;

@@ -1,7 +1,7 @@
 //! The redundancy audit: a paced scan of all extents in this node's own state.
 //!
-//! Every node scans, so that it can report health without a leader. The leader also starts the sweep that repairs or queues
-//! the short extents which nothing else would find.
+//! Every node scans, so that it can report health without a leader. The leader also starts the sweep that repairs or
+//! queues under-replicated extents which nothing else would find.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,7 @@ const URGENT_PAUSE: u32 = 1;
 const ROUTINE_PAUSE: u32 = 19;
 /// A page that waited for a stalled disk must not delay the next one many times as long.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
-/// The delay after an error, and the first one between sweeps that do not remove their cause.
+/// The delay after an error, and the initial delay between sweeps that leave unqueued extents behind.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The longest time between two scans, and between two sweeps for the same extents.

@@ -1,4 +1,4 @@
-//! What this node knows of the other nodes' clocks, and the time that follows from them.
+//! The measured offsets of the other nodes' clocks, and the agreed time derived from them.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +17,8 @@ impl Clocks {
         self.ahead.lock()
     }
 
-    /// Takes what was answered; nothing where a node did not answer, whose last answer then goes on counting. Says whether
-    /// all members but `own` have answered at some time.
+    /// Records measured offsets. A node that did not respond (`None`) keeps its previous offset. Returns whether every
+    /// member except `own` has responded at least once.
     pub(crate) fn learn(
         &self,
         members: &[NodeId],
@@ -31,20 +31,21 @@ impl Clocks {
         members.contains(&own) && known.len() + 1 == members.len()
     }
 
-    /// The time that follows from what is known: by how many milliseconds it is ahead of this node's clock.
+    /// The offset of the agreed time from this node's clock, in milliseconds.
     pub(crate) fn agree(&self) -> i64 {
         median(&self.known())
     }
 
-    /// By how many milliseconds a node's clock is ahead of the agreed time, which is ahead of `own`'s by `agreed`.
+    /// How many milliseconds the clock of node `id` is ahead of the agreed time. `agreed` is the offset of the agreed
+    /// time from the clock of this node, `own`.
     pub(crate) fn off(&self, id: NodeId, own: NodeId, agreed: i64) -> Option<i64> {
         let ahead = if id == own { Some(0) } else { self.known().get(&id).copied() };
         ahead.map(|ahead| ahead.saturating_sub(agreed))
     }
 }
 
-/// By how much the agreed time is ahead of this node's clock, where others are ahead by so much. Of an even number the mean
-/// of the two in the middle, so that two nodes arrive at the same time, too.
+/// The median of the peers' offsets and this node's own (zero). An even count gives the mean of the middle two, so that
+/// two nodes also agree.
 fn median(known: &BTreeMap<NodeId, i64>) -> i64 {
     let mut all: Vec<i64> = known.values().copied().chain([0]).collect();
     all.sort_unstable();
@@ -60,11 +61,11 @@ mod tests {
     fn one_wrong_clock_of_three_moves_nothing() {
         let clocks = |offsets: &[i64]| median(&(2..).map(NodeId).zip(offsets.iter().copied()).collect());
         assert_eq!(clocks(&[]), 0);
-        // This node is right, another is an hour off; then this one is.
+        // A peer's clock is an hour off in the first two cases, and this node's in the third.
         assert_eq!(clocks(&[5, 3_600_000]), 5);
         assert_eq!(clocks(&[5, -3_600_000]), 0);
         assert_eq!(clocks(&[3_600_000, 3_600_007]), 3_600_000);
-        // Two nodes arrive at the same time, from either side.
+        // Two nodes agree on the midpoint of their clocks.
         assert_eq!(clocks(&[1000]), 500);
         assert_eq!(clocks(&[-1000]), -500);
     }

@@ -1,8 +1,8 @@
-//! The list of file servers that heartbeats are answered with.
+//! The list of file servers in heartbeat responses.
 //!
-//! It is kept ready, since each server sends one to each node every second, and told only to those who know another one: a
-//! thousand servers would have a node send a hundred megabytes a second otherwise. Its revision follows from what is in it,
-//! so that it is the same at all nodes, and after a restart.
+//! The list is cached, because every server sends a heartbeat to every node each second. It is sent only to servers
+//! with another revision; otherwise a thousand servers would cost a node 100 MB/s. The revision is a hash of the list,
+//! so it is the same on all nodes and after a restart.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(crate) struct ServerListCache {
     list: Mutex<Arc<ServerList>>,
 }
 
-/// All file servers, and the revision of that; nothing of either before the first look.
+/// All file servers and the list's revision. Empty, with revision 0, before the first update.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ServerList {
     pub(crate) revision: u64,
@@ -33,7 +33,7 @@ impl ServerList {
 }
 
 impl ServerListCache {
-    /// The servers as this node has just read them.
+    /// Replaces the cached list if `servers` differs from it.
     pub(crate) fn note(&self, servers: &[Server]) {
         let entries = entries(servers);
         let mut list = self.list.lock();

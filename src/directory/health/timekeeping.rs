@@ -5,14 +5,12 @@
 //!     the cluster's time is the median of all clocks, this one among them
 //! ```
 //!
-//! Signed words that pass between machines end by that time, so a clock that is wrong makes no permission too old. Every
-//! node works it out for itself from the same clocks. Following the leader's clock was not chosen, because then an
-//! election would move the time of all, by an hour where the new leader's clock is an hour off. What a node that does not
-//! answer said last goes on counting, so that its death moves nothing either. File servers learn the time with each
-//! heartbeat.
+//! Signed tokens that pass between machines expire by this time, so a wrong clock does not invalidate them. Every node
+//! computes the time itself from the same clocks; following the leader's clock would shift it at each election. The
+//! last offset of an unresponsive node stays in use, so a failure does not shift it either. File servers receive the
+//! time in each heartbeat response.
 //!
-//! Locks, sessions and holds do not go by this: they go by cluster time (`ClusterTime`), which is replicated and which
-//! nobody's clock moves.
+//! Locks, sessions and holds use `ClusterTime` instead, which is replicated and unaffected by wall clock changes.
 
 use std::time::Duration;
 
@@ -21,17 +19,18 @@ use crate::node::App;
 use ringmaster_domain::NodeId;
 use ringmaster_platform::clock::SharedClock;
 
-/// How often the others are asked.
+/// How often the other nodes are polled.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The same while some of them never answered, as at the start of a cluster: until then a wrong clock counts.
+/// The interval while some node has never responded, as at cluster startup. Until then this node relies on its own
+/// clock.
 const EAGER_INTERVAL: Duration = Duration::from_millis(100);
-/// For so many rounds. Then the time is taken from those that answered: of two clocks alone nobody can tell which is right,
-/// so their mean is for when the third is down for long.
+/// After this many rounds, the nodes that have responded suffice. Two clocks cannot show which is right, so their mean
+/// is only a fallback for when the third node stays down.
 const EAGER_ROUNDS: u32 = 20;
-/// An answer that took longer says too little about the moment that it was given.
+/// A slower response is too imprecise to measure an offset.
 const PATIENCE: Duration = Duration::from_millis(500);
 
-/// Asks for the first time, so that a node that comes back does not begin by a clock that is wrong.
+/// Runs the first round, so that a restarting node does not begin with a wrong clock.
 pub(crate) async fn first(node: &App) {
     round(node, false).await;
 }
@@ -47,7 +46,7 @@ pub(crate) async fn run(node: App) {
     }
 }
 
-/// Asks all others. The time is taken where all of them have answered at some time, or `anyhow`.
+/// Polls the other nodes. The agreed time is first set once all of them have responded, or if `force` is true.
 async fn round(node: &App, anyhow: bool) {
     let members: Vec<NodeId> = node.handle().status().members.iter().map(|member| member.id).collect();
     let others = members.iter().copied().filter(|id| *id != node.node_id);
@@ -58,7 +57,7 @@ async fn round(node: &App, anyhow: bool) {
     }
 }
 
-/// By how much a node's clock is ahead of this one's.
+/// How many milliseconds the clock of `other` is ahead of this node's.
 async fn ahead(node: &App, other: NodeId) -> Option<i64> {
     let asked_at = node.clock.monotonic();
     let answer = tokio::time::timeout(PATIENCE, ask(node.handle(), other, &PeerCall::Time)).await;
@@ -67,7 +66,7 @@ async fn ahead(node: &App, other: NodeId) -> Option<i64> {
     Some(signed(wall_ms).saturating_add(signed(way.as_millis())).saturating_sub(signed(node.clock.wall_ms())))
 }
 
-/// What another node is told.
+/// The reply to `PeerCall::Time`.
 pub(crate) fn told(clock: &SharedClock) -> PeerReply {
     PeerReply::Time { wall_ms: clock.wall_ms() }
 }

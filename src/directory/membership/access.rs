@@ -1,4 +1,4 @@
-//! The lock service and file servers ask what a user may do.
+//! Permission checks on behalf of the lock service and file servers.
 
 use crate::error::ApiResult;
 use crate::node::App;

@@ -1,11 +1,11 @@
-//! Who calls: a file server, by the key that it has shown.
+//! Authenticates a calling file server by the key in its certificate.
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
 use ringmaster_domain::{PublicKey, ReadStore, ServerUuid, query};
 use ringmaster_protocol::problem::Code;
 
-/// A file server that calls. Whether the cluster knows it by its key is asked in each call.
+/// A calling file server. Every call checks that its key is registered.
 pub struct FileServer {
     pub(super) node: App,
     uuid: ServerUuid,
@@ -38,8 +38,8 @@ impl FileServer {
         Self { load, ..self }
     }
 
-    /// Whether it is the server that it speaks for, and the cluster knows it by its key. Removal and a new key end that at
-    /// once.
+    /// Checks that the caller is the server `claimed_uuid` and that its key is registered. Removing the server or
+    /// replacing its key revokes access at once.
     pub(super) async fn is_known(&self, speaks_for: ServerUuid) -> ApiResult<()> {
         if speaks_for != self.uuid {
             let detail = format!(
@@ -51,7 +51,7 @@ impl FileServer {
         }
         let (uuid, handle) = (self.uuid, self.node.handle());
         let look = move |store: &dyn ReadStore| query::member_key(store, uuid);
-        // One that has just joined may not be known here yet: then all are asked.
+        // The local state may lack a server that has just joined, so fall back to a linearizable read.
         if handle.read_local(look).await? == Some(self.key) || handle.read(look).await? == Some(self.key) {
             return Ok(());
         }

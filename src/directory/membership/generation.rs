@@ -17,7 +17,7 @@ use ringmaster_protocol::generation::Stamp;
 use ringmaster_protocol::problem::Code;
 use ringmaster_trust::Credentials;
 
-/// Between two rounds. Until the next one, the file servers already refuse an outdated node.
+/// The interval between comparisons. File servers refuse an outdated node in the meantime.
 const INTERVAL: Duration = Duration::from_secs(3);
 /// Probes in flight. Each takes a second at most.
 const CONCURRENCY: usize = 64;

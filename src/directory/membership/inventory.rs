@@ -1,4 +1,4 @@
-//! A file server tells what it holds, and what does not agree with the records is put in order.
+//! Compares a file server's inventory with the index and resolves the differences.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,9 +24,9 @@ use ringmaster_protocol::problem::Code;
 
 /// Copies that one read compares.
 const WINDOW: usize = 1_000;
-/// Windows of one report. For what lies beyond, the server is asked to report again.
+/// The most windows compared per report. The server is asked to report the remainder again.
 const WINDOWS: usize = 10;
-/// Copies that are asked for at once.
+/// The most copies whose existence is checked concurrently.
 const ASKED_AT_ONCE: usize = 16;
 /// How long one report may spend on stray copies: a third of the time that the file server waits for the response.
 const STRAY_BUDGET: Duration = Duration::from_secs(10);
@@ -54,11 +54,11 @@ impl FileServer {
 
     /// Compares what the server holds with the records.
     ///
-    /// The state is read after the report came, and linearizably: what was committed before the server listed its items is in it.
-    /// What is found is proposed part by part, so that a request that is broken off leaves less for the next.
+    /// The state is read linearizably after the report arrives, so it includes everything committed before the server
+    /// listed its copies. Findings are proposed incrementally, so an interrupted request still makes progress.
     ///
     /// # Errors
-    /// When the server is not known, or the report is none.
+    /// When the server is unknown or the report is invalid.
     pub async fn inventory(&self, report: &InventoryReport) -> ApiResult<InventoryAnswer> {
         let node = &self.node;
         let (range, held) = read_report(report)?;
@@ -174,7 +174,8 @@ async fn settle_strays(node: &App, strays: Vec<(CopyAt, ExtentAt)>) -> ApiResult
     Ok(None)
 }
 
-/// Whether the server does not have `copies`: one that was committed after the items were listed is there. Nothing where it does not say.
+/// Asks the server whether each copy is really missing, since it may have been stored after the listing. `None` means
+/// that the check failed.
 async fn lacking(node: &App, at: &ServerAddress, copies: Vec<CopyAt>) -> Vec<(CopyAt, Option<bool>)> {
     stream::iter(copies)
         .map(async |copy| (copy, node.lacks(at, copy).await))

@@ -1,4 +1,4 @@
-//! A machine becomes known by its key.
+//! Registers a file server's key and issues its certificate.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -14,16 +14,16 @@ use ringmaster_trust::{Identity, Proven};
 /// A process has at most 64 disks. Without this limit, one server could fill the table of keys.
 const MAX_FURTHER_DISKS: u128 = 63;
 
-/// A certificate for a key that is known, and with a token for one that is not. The certificate is no secret: only who has
-/// the key can show it. So a server whose certificate has ended gets another one by the same call, whatever its clock says.
+/// Issues a certificate for a registered key, or for a new key with a join token. A certificate is useless without the
+/// private key, so a server can replace an expired one with the same call, whatever its clock says.
 ///
 /// One token admits all disks of a process: until it expires, the file server that has used it may bring further ones with it, by
 /// making this call with its own certificate (`caller`). For anybody else the token stays used up.
 ///
 /// # Errors
-/// When the key is not known, and the token is none that opens the cluster to it.
+/// When the key is not registered and the token does not admit it.
 pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> ApiResult<JoinAnswer> {
-    // What it is to check capabilities by follows from the data key.
+    // The response contains the key that verifies capabilities, which derives from the data key.
     node.secrets.is_open()?;
     let (uuid, kept) = (asked.uuid, node.secrets.kept());
     let known = node.handle().read(move |store| query::member_key(store, uuid)).await?;
@@ -52,7 +52,7 @@ pub async fn join(node: &App, asked: JoinRequest, caller: Option<Proven>) -> Api
             && token.replaces.is_none()
             && node.handle().read(move |store| query::member_key(store, sponsor)).await? == Some(key)
         {
-            // A repetition for the server that has used the token, and refused for any other.
+            // This succeeds as a retry if the sponsor has used the token, and is rejected if another server has.
             node.command(command::AdmitKey { uuid: sponsor, key, ..command.clone() }.into()).await?;
             admit_disk(node, command).await?;
         } else {

@@ -1,4 +1,5 @@
-//! A machine with the cluster secret takes part in the directory. Who has the secret has the cluster, so no admin is asked.
+//! Adds directory nodes that hold the cluster secret. The secret already grants full control, so no admin approval is
+//! needed.
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
@@ -7,7 +8,7 @@ use ringmaster_consensus::MembershipChange;
 use ringmaster_domain::Schema;
 use ringmaster_protocol::admin::{AddMember, MemberProgress, Members};
 
-/// Who is there, and an id for one more.
+/// The current members, and an unused node id.
 ///
 /// # Errors
 /// When the cluster has not formed yet.
@@ -24,7 +25,7 @@ pub fn members(node: &App) -> ApiResult<Members> {
 /// Adds a directory node, or reports the progress of that. The second node of a cluster stays a learner.
 ///
 /// # Errors
-/// As of an admin who asks for it.
+/// The same as when an admin adds the node.
 pub async fn take_in(node: &App, asked: AddMember) -> ApiResult<MemberProgress> {
     // At schema 1 the leader may run a release that does not know `Join`.
     let change: fn(u64, String, String) -> MembershipChange = if node.handle().schema() < Schema::SECOND {

@@ -1,4 +1,4 @@
-//! Where the calls of other directory nodes come in, each to whom it is for.
+//! Dispatches calls from other directory nodes to the responsible component.
 
 use std::sync::Arc;
 
@@ -18,7 +18,6 @@ use ringmaster_consensus::{Handle, PeerService};
 use ringmaster_domain::NodeId;
 use ringmaster_platform::clock::SharedClock;
 
-/// Answers calls of other nodes.
 pub(crate) struct PeerRouter {
     allocator: Arc<Allocator>,
     lookout: Arc<HealthMonitor>,
@@ -39,13 +38,13 @@ impl PeerRouter {
         Self { allocator, lookout, progress, reads, clock, secrets, handle: Mutex::new(None) }
     }
 
-    /// Calls are answered from here on. Consensus needs this before it exists itself.
+    /// Starts serving calls. The handle is set late because consensus needs the router in order to start.
     pub(crate) fn open(&self, handle: Handle) {
         *self.slot() = Some(handle);
     }
 
-    /// Calls are no longer answered. Consensus holds this and this holds consensus: without it neither would ever be
-    /// dropped, and the databases never closed.
+    /// Stops serving calls. This breaks the reference cycle with consensus, which would otherwise keep the databases
+    /// open.
     pub(crate) fn close(&self) {
         let handle = self.slot().take();
         drop(handle); // After the slot is free again: this may be the last one, and take its time.
@@ -76,7 +75,7 @@ impl PeerRouter {
     }
 }
 
-/// What consensus calls.
+/// Adapts the router to the service interface of consensus.
 pub(crate) struct PeerCalls(pub(crate) Arc<PeerRouter>);
 
 impl PeerService for PeerCalls {

@@ -1,7 +1,7 @@
-//! What directory nodes ask of one another beyond consensus: the leader for places, all for what they can reach.
+//! Calls between directory nodes outside consensus, such as placement requests and reachability polls.
 //!
-//! One envelope carries all of it, in MessagePack behind a byte with the version. A variant's meaning never changes; a
-//! new one is added. A node that does not know a call yet refuses it, and the caller takes that as no answer.
+//! A message is a version byte followed by MessagePack. Never change a variant's meaning; add a new variant. An older
+//! node rejects an unknown call, which the caller treats as no response.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -23,19 +23,19 @@ const VERSION: u8 = 1;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PeerCall {
-    /// To the leader.
+    /// Asks the leader to place an upload, or to renew or release its lease.
     Placer(PlacerCall),
     Reach(ReachCall),
-    /// To the leader: how its replication job gets on.
+    /// Asks the leader for the progress of its repair job.
     JobStatus,
-    /// What its wall clock says.
+    /// Asks for the node's wall clock.
     Time,
-    /// From which state of the directory the oldest of its running reads is.
+    /// Asks for the cluster time of the state that the node's oldest running read uses.
     OldestRead,
-    /// To the leader: a file was refused for want of room.
+    /// Notifies the leader that a file was rejected for lack of space.
     RoomWanted,
     Secrets(SecretsCall),
-    /// Whether its own state allows a deletion.
+    /// Asks whether the node's own state allows a deletion.
     ConfirmDeletion(Deletion),
 }
 
@@ -48,7 +48,7 @@ pub(crate) enum PeerReply {
         wall_ms: u64,
     },
     OldestRead {
-        /// Cluster time; nothing where none runs.
+        /// In cluster time; `None` if no read is running.
         seen_at: Option<u64>,
     },
     Noted,
@@ -56,7 +56,7 @@ pub(crate) enum PeerReply {
     Verdict(Verdict),
 }
 
-/// The bytes are no such message.
+/// A message from a peer cannot be decoded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum MessageError {
     #[error("a message of {0} bytes is too large")]
@@ -74,7 +74,7 @@ pub(crate) fn encode(message: &impl Serialize) -> Bytes {
 }
 
 /// # Errors
-/// When the bytes are too many, of another version, or no such message.
+/// When the message is too large, of another version, or malformed.
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MessageError> {
     if bytes.len() > MAX_BYTES {
         return Err(MessageError::TooLarge(bytes.len()));
@@ -86,19 +86,19 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, MessageErro
     Ok(rmp_serde::from_slice(message)?)
 }
 
-/// Has a node answer.
+/// Sends a call to a node and decodes the reply.
 ///
 /// # Errors
-/// When it was not reached, or refuses.
+/// When the node is unreachable or rejects the call.
 pub(crate) async fn ask(handle: &Handle, node: NodeId, call: &PeerCall) -> Result<PeerReply, AskError> {
     let reply = handle.ask(node, encode(call)).await?;
     decode(&reply).map_err(|error| AskError::Refused { node, cause: error.to_string() })
 }
 
-/// Has the leader answer.
+/// Sends a call to the leader and decodes the reply.
 ///
 /// # Errors
-/// When there is none, or what it says is not understood.
+/// When there is no leader, or the reply cannot be decoded.
 pub(crate) async fn ask_leader(handle: &Handle, call: &PeerCall) -> ApiResult<PeerReply> {
     let reply = handle.ask_leader(encode(call)).await?;
     decode(&reply).map_err(ApiError::internal)

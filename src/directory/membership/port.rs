@@ -1,4 +1,4 @@
-//! The way in for file servers, the lock service and operators: the port of the cluster, which consensus listens at.
+//! Serves file servers, the lock service and operators on the peer port, whose listener belongs to consensus.
 
 #![allow(clippy::disallowed_types, reason = "responds itself until the router of ringmaster-api exists")]
 
@@ -17,20 +17,21 @@ use ringmaster_consensus::{AnswerBody, MemberCalls};
 use ringmaster_listener::Arriving;
 use ringmaster_platform::task;
 
-/// Hands calls of members to their router. Consensus listens before there is one: until then members are told to come again.
+/// Forwards members' requests to their router. Consensus starts listening before the router exists; until then requests
+/// get status 503.
 pub(crate) struct MembersPort {
     router: OnceLock<Router>,
-    /// Not Raft's: no call of a file server shall take the threads of a heartbeat.
+    /// Separate from Raft's runtime, so that file server requests cannot delay Raft heartbeats.
     runtime: Handle,
 }
 
 impl MembersPort {
-    /// On the runtime that is to do the work.
+    /// Must be called on the runtime that will handle the requests.
     pub(crate) fn new() -> Self {
         Self { router: OnceLock::new(), runtime: Handle::current() }
     }
 
-    /// Calls are answered from here on.
+    /// Starts serving requests.
     pub(crate) fn open(&self, router: Router) {
         let _ = self.router.set(router);
     }
@@ -41,14 +42,14 @@ impl MemberCalls for MembersPort {
         let Some(router) = self.router.get().cloned() else {
             return Box::pin(async { status(StatusCode::SERVICE_UNAVAILABLE) });
         };
-        // What is asked for ends with its connection, as it would without a task of its own.
+        // Abort the handler task when the connection closes.
         let _runtime = self.runtime.enter();
         let answering = AbortOnDropHandle::new(task::spawn(router.oneshot(request)));
         Box::pin(async move {
             match answering.await {
                 Ok(Ok(response)) => response.map(boxed),
                 Ok(Err(never)) => match never {},
-                // It has panicked, and that is in the log.
+                // The handler panicked, which is already logged.
                 Err(_) => status(StatusCode::INTERNAL_SERVER_ERROR),
             }
         })

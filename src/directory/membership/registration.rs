@@ -1,4 +1,4 @@
-//! File servers register, and show that they live.
+//! Registration and heartbeats of file servers.
 
 use std::time::Duration;
 
@@ -15,18 +15,18 @@ use ringmaster_protocol::api;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, RegisterAnswer, RegisterRequest};
 
-/// How long a file server may take to answer at the address that it names.
+/// How long a file server may take to respond at its advertised address.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(3);
-/// The same at the address where the server was before: mostly nobody is there any more.
+/// The timeout at a previously recorded address, where usually nothing listens any more.
 const RECORDED_DEADLINE: Duration = Duration::from_secs(1);
 /// The longest url and zone, in bytes.
 const MAX_TEXT: usize = 1024;
 
 impl FileServer {
-    /// Takes the server into the ring, at the address where it answers.
+    /// Adds the server to the ring at its advertised address.
     ///
     /// # Errors
-    /// When it is not known, is not there, or there are two of it.
+    /// When the server is unknown or unreachable, or another process has the same identity.
     pub async fn register(&self, asked: RegisterRequest) -> ApiResult<RegisterAnswer> {
         let node = &self.node;
         if asked.url.len() > MAX_TEXT || asked.zone.len() > MAX_TEXT {
@@ -34,7 +34,7 @@ impl FileServer {
                 "the URL and the zone are limited to 1,024 bytes: shorten server.advertise or server.zone",
             ));
         }
-        // Trying again would not mend it, so it is told as what ends a file server.
+        // A retry cannot succeed, so use the error code that makes the file server stop.
         self.is_known(asked.uuid).await.map_err(|error| match error.code {
             Code::Forbidden => ApiError::invalid(error.detail),
             _ => error,
@@ -72,10 +72,10 @@ impl FileServer {
         })
     }
 
-    /// The server lives.
+    /// Records a heartbeat and returns this node's view of the server and the cluster.
     ///
     /// # Errors
-    /// When it is not known.
+    /// When the server's key is not registered.
     pub async fn heartbeat(&self, heartbeat: HeartbeatRequest) -> ApiResult<HeartbeatAnswer> {
         let node = &self.node;
         self.is_known(heartbeat.uuid).await?;
@@ -84,7 +84,7 @@ impl FileServer {
         let known = found.filter(|server| server.uuid == heartbeat.uuid);
         let list = node.latest_servers.list();
         let is_new = list.revision != 0 && list.revision != heartbeat.servers_revision;
-        // A follower that is a little behind may not know a server yet that has just registered.
+        // A lagging follower may not yet know a server that has just registered.
         let answer = HeartbeatAnswer {
             known: known.is_some(),
             epoch: known.as_ref().map_or(Epoch(0), |server| server.epoch),
@@ -93,7 +93,7 @@ impl FileServer {
             servers: is_new.then(|| list.entries.clone()),
             servers_revision: list.revision,
             now_ms: node.clock.told_ms(),
-            // One speaks for all: while the secret is being changed they may differ.
+            // Only the leader sends the CAs, because nodes may disagree during a secret rotation.
             authorities: match node.handle().leader() {
                 Some(leader) if leader == node.node_id => node.secrets.credentials.authorities(),
                 _ => Vec::new(),
@@ -114,8 +114,8 @@ impl FileServer {
         Ok(answer)
     }
 
-    /// A server that ends in good order is coming back, unless it was said otherwise. Whichever node hears it has it written
-    /// down: the leader may be on the same machine, and end with it.
+    /// Records that a cleanly stopping server is expected back, unless a restart was already announced. Any node
+    /// proposes this, because the leader may be stopping on the same machine.
     async fn await_return(&self, server: &Server) {
         let (node, within_ms) = (&self.node, self.node.settings.patience.out_ms.min(MAX_AWAITED_MS));
         let is_announced = server.awaited_until.is_some_and(|until| until > node.handle().cluster_time());
@@ -133,7 +133,7 @@ impl FileServer {
         }
     }
 
-    /// The server vouches for what it held before its machine went down.
+    /// Records that the server has verified its copies after a crash of its machine.
     async fn confirm(&self, server: &Server) {
         let Server { server_id, epoch, .. } = *server;
         match self.node.command(command::Confirm { server_id, epoch }.into()).await {
@@ -157,7 +157,8 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Whoever answers at the address must be the server that asks, or bytes would be sent to a stranger.
+/// Checks that the registering server itself responds at its advertised address, so that data is not sent to another
+/// process.
 async fn is_there(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
     answers(node, asked.uuid, &asked.url, ANSWER_DEADLINE).await.map_err(|cause| {
         let detail = format!(
@@ -169,9 +170,9 @@ async fn is_there(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
     })
 }
 
-/// Two processes must not be one file server. A data directory that was copied along with its identity has the UUID of
-/// the original; while the original still answers where it was admitted, the other one is refused. A server that has
-/// moved is let in: at its old address nobody answers, or one who says that it is somewhere else.
+/// Prevents two processes from sharing an identity. A copied data directory has the original's UUID, and is rejected
+/// while the original responds at its recorded address. A server that has moved is admitted: its old address does not
+/// respond, or advertises a different URL.
 async fn is_alone(node: &App, asked: &RegisterRequest) -> ApiResult<()> {
     let own = node.handle().status().cluster_id;
     if let (Some(own), Some(theirs)) = (own, asked.cluster_id)
@@ -227,8 +228,8 @@ async fn is_reachable_by_all(node: &App, asked: &RegisterRequest) -> ApiResult<(
     Ok(())
 }
 
-/// Whether the server with that UUID, advertising that url, answers there; if not, why. Only what this server itself has
-/// proven to be is told, nothing of what else may answer there.
+/// Checks that the server `uuid` responds at `url` and advertises it. The error reveals nothing about any other service
+/// at that address.
 async fn answers(node: &App, uuid: ServerUuid, url: &str, deadline: Duration) -> Result<(), String> {
     let health = node.lookout.prober.ask(uuid, url, deadline).await?;
     if health.url.trim_end_matches('/') == url.trim_end_matches('/') {

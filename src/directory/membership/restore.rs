@@ -1,5 +1,5 @@
-//! A new cluster is made from a backup. What may come, and when, is `apply`'s to say; here bytes find their file servers, by the
-//! same way as in a write.
+//! Restores a backup into a new cluster. `apply` validates the rows and their order; this module stores the data
+//! through the normal write path.
 
 use futures_util::future::BoxFuture;
 
@@ -12,10 +12,9 @@ use ringmaster_domain::terms::{MAX_RESTORED, Purpose, RestoredRow};
 use ringmaster_domain::{ClusterTime, ContentId, ReadStore, Sha256, command, query, restored};
 use ringmaster_protocol::restore::{Came, DataKey, Done, State, Status};
 
-/// Contents that are asked about at once.
 const MAX_ASKED: usize = 1000;
 
-/// How far it is.
+/// The progress of the restore.
 ///
 /// # Errors
 /// When there is no leader.
@@ -51,7 +50,7 @@ pub async fn restore_status(node: &App) -> ApiResult<Status> {
     Ok(Status { state, backup, cluster_id, cluster_name, schema_version, came, data_key })
 }
 
-/// Rows of the index of `backup`, which was taken at that time.
+/// Restores a batch of index rows from `backup`.
 ///
 /// # Errors
 /// When the cluster is in use, or another backup is being restored.
@@ -62,7 +61,7 @@ pub async fn restore_rows(node: &App, backup: Sha256, taken_at: ClusterTime, row
     node.command(command::Restore { backup, rows, taken_at }.into()).await
 }
 
-/// Those of `contents` that have not come.
+/// The subset of `contents` that has not been restored yet.
 ///
 /// # Errors
 /// When there is no leader.
@@ -73,7 +72,7 @@ pub async fn missing_contents(node: &App, contents: Vec<ContentId>) -> ApiResult
     Ok(node.handle().read(move |store| query::missing_contents(store, &contents)).await?)
 }
 
-/// The whole backup has come: users may change things from now on.
+/// Completes the restore and opens the cluster to users' changes.
 ///
 /// # Errors
 /// When something is missing.
@@ -97,20 +96,20 @@ pub async fn restore_done(node: &App, backup: Sha256, came: Done) -> ApiResult<(
     Ok(())
 }
 
-/// A content of a backup whose bytes come.
+/// Describes a content that is uploaded from a backup.
 pub struct RestoredContent {
     pub backup: Sha256,
     pub content_id: ContentId,
     /// Its row in the index.
     pub row: Vec<u8>,
-    /// How many bytes come, where that is known.
+    /// The body length in bytes, if known.
     pub length: Option<u64>,
 }
 
 /// Stores a content.
 ///
 /// # Errors
-/// When the bytes are not those of the row, or the row none of a backup.
+/// When the row is invalid or the body does not match it.
 #[inline(never)]
 pub fn restore_content<'a>(
     node: &'a App,
@@ -128,11 +127,11 @@ pub fn restore_content<'a>(
         if size > max_bytes {
             return Err(too_large(max_bytes));
         }
-        // What names it says of what type it is.
+        // The content type is stored in the rows that reference the content.
         let (length, content_type) = (Some(size), String::new());
         let incoming = Incoming { length, at_most: length, max_bytes, content_type, digest, verify: None };
         let purpose = Purpose::Restore { backup, row };
-        // The command takes effect once by itself, so it needs no name. Nobody owns it.
+        // The command is idempotent, so it needs no idempotency key. It runs on behalf of no user.
         let storing = StoreFile { node, actor: Actor::NODE, purpose, content_id: Some(content_id) };
         storing.run(incoming, body, &|_, _| Last::default()).await.map(drop)
     })

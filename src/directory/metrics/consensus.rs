@@ -4,7 +4,7 @@ use ringmaster_consensus::Handle;
 use ringmaster_rocks::Backlog;
 use ringmaster_telemetry::Metrics;
 
-/// Registers them; each is read from `handle` when it is scraped.
+/// Registers the metrics; each is read from `handle` when it is scraped.
 pub(crate) fn observe(metrics: &Metrics, handle: &Handle) {
     let counter = |name: &str, help: &str, read: fn(&ringmaster_consensus::Metrics) -> u64| {
         let handle = handle.clone();

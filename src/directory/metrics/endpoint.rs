@@ -1,4 +1,4 @@
-//! What a directory node tells those who watch it.
+//! The metrics endpoint of a directory node.
 
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -11,7 +11,7 @@ use ringmaster_listener::monitoring::{Monitoring, Page};
 use ringmaster_platform::task;
 use ringmaster_telemetry::Metrics;
 
-/// The listener for them. It ends when this is dropped.
+/// The metrics listener, which stops when dropped.
 pub(crate) struct Watch {
     stop: CancellationToken,
     _served: JoinHandle<()>,
@@ -52,7 +52,7 @@ async fn page(node: &Node) -> String {
     node.metrics.encode()
 }
 
-/// Registers what the listeners count.
+/// Registers the listeners' connection metrics.
 pub(crate) fn connection_counts(metrics: &Metrics) -> Counts {
     let counts = Counts::default();
     metrics.keep_gauges(Counts::OPEN.0, Counts::OPEN.1, &counts.open());

@@ -1,4 +1,4 @@
-//! What is owed, as monitoring sees it. Set when somebody scrapes, from what this node has applied.
+//! Gauges for health and pending maintenance. They are set at each scrape from this node's applied state.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub(crate) fn observe_replicas(metrics: &Metrics, handle: &Handle) {
     );
 }
 
-/// How often this node stopped leading, by why.
+/// How often this node stepped down as leader, by reason.
 pub(crate) struct StepDowns(Family<Labels, Counter>);
 
 impl StepDowns {
@@ -51,7 +51,7 @@ impl StepDowns {
     }
 }
 
-/// File servers whose disks take no writes, by why.
+/// File servers whose disks refuse writes, by reason.
 pub(crate) struct RefusalGauges(Family<Labels, Gauge>);
 
 impl RefusalGauges {
@@ -98,7 +98,7 @@ impl MaintenanceGauges {
     pub(crate) fn set(&self, upkeep: &Maintenance, redundancy: &RedundancyReport, now: ClusterTime) {
         let number = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         self.under_replicated.set(number(redundancy.pending(upkeep)));
-        // A file with as many copies as one can have is owed none.
+        // A file with the maximum number of copies needs no repair.
         for (copies, amount) in redundancy.by_copies.iter().take(5).enumerate() {
             let labels = vec![("copies".to_owned(), copies.to_string())];
             self.repairs.get_or_create(&labels).set(number(amount.files));

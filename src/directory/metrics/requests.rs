@@ -1,14 +1,14 @@
-//! What users and members have asked of this node, by door and call: how often, what came of it, and how long it took.
+//! The count, result and latency of requests from users and members, by API and call.
 
 use std::time::Duration;
 
 use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Histogram, Metrics, exponential_buckets};
 
-/// Within so long a request that moves no bytes has its answer, whatever it waited for. Ten seconds are promised. The waits of
-/// one request, each bounded by itself, must not add up to more.
+/// The deadline for a request that transfers no file data. It keeps the sum of the request's individual waits below the
+/// documented ten seconds.
 pub const ANSWERED_WITHIN: Duration = Duration::from_millis(9_500);
 
-/// By which door a request came and what it asked for, one of a few names whatever a client sends.
+/// The API (`door`) and operation (`call`) of a request. Both come from a small fixed set, whatever the client sends.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct Asked {
     pub door: &'static str,
@@ -43,7 +43,7 @@ impl RequestMetrics {
         }
     }
 
-    /// `took` is the time to the head of the answer: how long a body takes is its reader's doing.
+    /// `latency` is the time until the response headers, since the duration of the body depends on the client.
     pub(crate) fn count(&self, asked: Asked, status: u16, took: Duration) {
         self.seconds.get_or_create(&asked).observe(took.as_secs_f64());
         let answer = match status {

@@ -19,7 +19,7 @@ use ringmaster_domain::{Fault, FileId, ReadStore, UserId, command};
 const PAGE: usize = 256;
 /// The shortest interval between two commits of the position, and so about the span that a new leader repeats.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// Events that match no rule are worth a commit only in this number, which is well below what a full feed holds.
+/// The number of skipped events that triggers a commit of the position. It is well below the capacity of a feed.
 const SAVE_SKIPPED: u64 = 1000;
 /// How soon an idle delivery notices that its rules or its bucket are gone.
 const IDLE_CHECK: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ pub(super) struct Route {
     pub(super) target: String,
 }
 
-/// A stretch of the feed, matched against the rules of the same snapshot.
+/// A page of the feed, matched against the rules of the same snapshot.
 struct Batch {
     owner: String,
     /// The replicated position.

@@ -13,7 +13,7 @@ use ringmaster_platform::fs;
 use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Metrics};
 use ringmaster_trust::HttpClient;
 
-/// For a whole request, including the connection.
+/// The timeout of a request, including connecting.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Requests in flight to one webhook, each for a different bucket.
 const MAX_IN_FLIGHT: usize = 16;

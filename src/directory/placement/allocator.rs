@@ -1,8 +1,8 @@
-//! Where new files go. The leader decides for all nodes, because it alone sees everything that is in flight: writers
-//! who decided for themselves would all pick the server that was least loaded a moment ago.
+//! Chooses file servers for new files. The leader decides for all nodes, because only it sees every upload in flight;
+//! independent writers would all pick the same least-loaded server.
 //!
-//! The leader keeps the account of what is in flight in memory. A new one starts with an empty account and is even
-//! again after a few files; nothing that must hold depends on it.
+//! Uploads in flight are tracked in memory. A new leader starts with none and regains balance after a few files;
+//! correctness does not depend on them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,20 +22,20 @@ use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{BlobId, ServerId};
 use ringmaster_platform::clock::SharedClock;
 
-/// For how long the servers' rows serve after they were read.
+/// How long the file server records are cached.
 const FRESH: Duration = Duration::from_millis(50);
 
-/// Answers placement calls where this node leads.
+/// Handles placement calls while this node is the leader.
 pub(crate) struct Allocator {
     placer: Placer,
     servers: Arc<ServerWatch>,
     level_by: LevelBy,
     clock: SharedClock,
-    /// Whoever comes while the rows are read anew waits for them.
+    /// The lock is held during a refresh, so concurrent callers wait for its result.
     fleet: Mutex<Option<Arc<Fleet>>>,
 }
 
-/// The servers of the ring, in its order, as they were a moment ago.
+/// A recent snapshot of the file servers, in ring order.
 struct Fleet {
     survey: Survey,
     members: Vec<Member>,
@@ -53,9 +53,9 @@ struct Member {
     is_eligible: bool,
     /// Suspect, or with a disk that refuses writes.
     is_unfit: bool,
-    /// Unfit, or dying again and again.
+    /// Unfit, or failing repeatedly.
     is_doubtful: bool,
-    /// The bytes for which it has room, where it has said so lately.
+    /// Free bytes, if the server has reported them recently.
     room: Option<u64>,
 }
 
@@ -76,7 +76,7 @@ impl Allocator {
         }
     }
 
-    /// An upload of this node is in flight no more.
+    /// Releases the lease of an upload handled by this node.
     pub(crate) fn release(&self, blob_id: BlobId) {
         self.placer.release(blob_id);
     }
@@ -164,8 +164,8 @@ impl Fleet {
             })
     }
 
-    /// The servers that could take a file, but have too little room for this one; nothing where too few have. What is in
-    /// flight is not subtracted: a server counts it as taken as it comes, and would be found too small for a file that fits.
+    /// The eligible servers with too little free space for this file; `None` if too few servers would remain. Uploads
+    /// in flight are not subtracted, because servers already count their bytes as they arrive.
     fn too_small(&self, wish: &Wish) -> Option<BTreeSet<ServerId>> {
         let fit = self.members.iter().filter(|member| member.is_eligible);
         let fit = fit.filter(|member| !wish.excluded.contains(&member.at.server_id));
@@ -179,7 +179,8 @@ impl Fleet {
         Some(if wish.size_hint == 0 && !self.has_enough_machines(is_left) { BTreeSet::new() } else { small })
     }
 
-    /// Doubtful servers are taken only where there are too few others, or too few on other machines: they may do after all.
+    /// Excludes unreliable servers unless too few other servers or machines remain, in which case they are worth
+    /// trying.
     fn exclude_doubtful(&self, excluded: &mut BTreeSet<ServerId>) {
         let up = || self.members.iter().filter(|member| member.is_up && !excluded.contains(&member.at.server_id));
         if !up().any(|member| member.is_doubtful) {

@@ -1,4 +1,4 @@
-//! Why nobody takes a file, and what waits to be deleted, in words with what to do.
+//! Explains out-of-space errors and reports pending deletions.
 
 use std::time::Duration;
 
@@ -18,12 +18,12 @@ use ringmaster_protocol::api::{ToDelete, time};
 use ringmaster_protocol::problem::Code;
 
 const MIB: u64 = 1024 * 1024;
-/// For all nodes' words on their reads. The leader's loop waits for them.
+/// How long the leader's loop waits for the other nodes to report their oldest reads.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// The refusal of a file that no file server takes for want of room. The leader hears of it, and has what waits to be
-    /// deleted go as soon as no running read needs it.
+    /// The error for a file that fits on no file server. Also notifies the leader, which then erases garbage as soon as
+    /// no running read needs it.
     pub(crate) async fn no_room(&self) -> ApiError {
         RarePath::NoFreeSpace.reached();
         let handle = self.handle().clone();
@@ -39,7 +39,7 @@ impl Node {
             let servers = query::servers(store)?;
             Ok((plan::unable(servers.iter(), &refusals), query::upkeep(store)?, servers, safe_mode::is_on(store)?))
         });
-        // What this node knows is enough for an explanation.
+        // The local state is recent enough for an explanation.
         if let Ok((unable, upkeep, servers, is_safe_mode)) = read.await {
             if !unable.is_empty() {
                 detail += &format!(" ({})", unable.join(", "));
@@ -53,7 +53,7 @@ impl Node {
         ApiError::new(Code::StorageFull, detail)
     }
 
-    /// What was listed for deletion before this time is in no running read, at whatever node.
+    /// No running read on any node needs garbage that was listed before the returned time.
     pub(crate) async fn unread_before(&self) -> ClusterTime {
         let status = self.handle().status();
         let others = status.members.iter().map(|member| member.id).filter(|id| *id != status.node_id);
@@ -69,13 +69,13 @@ impl Node {
         unread_before(self.handle().cluster_time(), &answers)
     }
 
-    /// When the last hold ends that keeps what was deleted.
+    /// When the last backup hold on deleted data expires.
     pub(crate) fn backup_until(&self, upkeep: &Maintenance) -> Option<String> {
         let (now, wall_ms) = (self.handle().cluster_time(), self.clock.agreed_ms());
         upkeep.held_until.map(|at| time(WallTime(wall_ms.saturating_add(at.0.saturating_sub(now.0)))))
     }
 
-    /// What is to be deleted where, and when.
+    /// The garbage on each server, and when it is due for erasure.
     pub(crate) fn to_delete(&self, upkeep: &Maintenance, servers: &[Server]) -> Vec<ToDelete> {
         let (now, wall_ms) = (self.handle().cluster_time(), self.clock.agreed_ms());
         let at = |when: ClusterTime| time(WallTime(wall_ms.saturating_add(when.0.saturating_sub(now.0))));
@@ -86,7 +86,8 @@ impl Node {
             let pressed = wanted || server.is_some_and(|server| server.full);
             let linger_ms = if pressed { upkeep.linger_ms.min(LEAST_LINGER_MS) } else { upkeep.linger_ms };
             let due = |since: ClusterTime| at(since.plus_ms(linger_ms).max(now));
-            // What it holds and no record names. Copies of older epochs are named and not in the sum.
+            // Garbage is the used space that no record accounts for. The recorded total omits copies of older epochs,
+            // so it is unusable while any exist.
             let bytes = server
                 .filter(|server| server.stale == 0)
                 .and_then(|server| Some(self.servers.last(*server_id)?.used.saturating_sub(server.bytes)));
@@ -103,7 +104,7 @@ impl Node {
     }
 }
 
-/// A part of a sentence.
+/// Describes the pending deletions, as a clause to append to an error message.
 fn waiting(to_delete: &[ToDelete]) -> String {
     let copies: u64 = to_delete.iter().map(|listed| listed.copies).sum();
     let Some(last) = to_delete.iter().map(|listed| listed.last_at.as_str()).max() else { return String::new() };

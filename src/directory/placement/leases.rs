@@ -1,4 +1,4 @@
-//! How a node gets places for its uploads from the leader's [`Allocator`], and keeps them in its account.
+//! Requests placements for uploads from the leader's [`PlacementAllocator`], and maintains their leases.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use ringmaster_platform::task;
 use ringmaster_protocol::batch::small_copy_bytes;
 use ringmaster_protocol::problem::Code;
 
-/// Has the leader answer.
+/// Sends a placement call to the leader.
 async fn ask(handle: &Handle, call: PlacerCall) -> ApiResult<PlacerReply> {
     match peers::ask_leader(handle, &PeerCall::Placer(call)).await? {
         PeerReply::Placer(reply) => Ok(reply),
@@ -28,21 +28,21 @@ async fn ask(handle: &Handle, call: PlacerCall) -> ApiResult<PlacerReply> {
     }
 }
 
-/// Where one upload goes. It counts as in flight until this is dropped.
+/// The target servers of one upload, which counts as in flight until this is dropped.
 pub(crate) struct Placed {
     /// The primary first.
     pub(crate) targets: Vec<ServerAddress>,
-    /// When the leader placed it.
+    /// When the leader chose the targets.
     pub(crate) cluster_time: ClusterTime,
     _in_flight: InFlight,
 }
 
-/// Keeps an upload in the leader's account, wherever the leader is.
+/// Renews an upload's lease at the current leader, and releases it when dropped.
 struct InFlight {
     blob_id: BlobId,
     handle: Handle,
     allocator: Arc<Allocator>,
-    /// A small file has none: it weighs next to nothing in the account, should it outlast its lease.
+    /// `None` for a small file, which barely affects the balance if its lease expires.
     _renewal: Option<AbortOnDropHandle<()>>,
 }
 
@@ -82,14 +82,13 @@ impl Drop for InFlight {
     }
 }
 
-/// How often a leader is asked while there is none, or it turns out not to lead any more: an upload rides out an
-/// election at its start as its commit does at its end.
+/// The most attempts while the leader is missing or changing, so that placement survives an election as the commit
+/// does.
 const ASKS: u32 = 40;
-/// How long is waited in between.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 
 impl Node {
-    /// Has the leader choose the servers for a new blob, none of them in `excluded`.
+    /// Asks the leader to choose servers outside `excluded` for a new blob.
     pub(crate) async fn place(&self, blob_id: BlobId, size_hint: u64, excluded: Vec<ServerId>) -> ApiResult<Placed> {
         let request = PlacementRequest { blob_id, size_hint, excluded };
         let call = PlacerCall::Place(request);
@@ -123,9 +122,9 @@ impl Node {
         Err(ApiError::no_leader())
     }
 
-    /// Where copies may go that a write lost on its way: the servers behind the first of `holders` in the ring, in its
-    /// order, that can take one and hold none; those in other zones and on other machines first. While `holders` are on
-    /// fewer machines than `min_copies` requires, only servers on other machines qualify.
+    /// Replacement servers for copies that failed during a write: eligible servers without a copy, in ring order after
+    /// the first of `holders`, preferring other zones and machines. While `holders` are on fewer machines than
+    /// `min_copies` requires, only servers on other machines qualify.
     pub(crate) async fn substitutes(&self, holders: &[ServerId], lost: &[ServerId]) -> ApiResult<Vec<ServerAddress>> {
         let ring = self.handle().read(|store| query::ring(store)).await?;
         let start = ring.order.iter().position(|id| Some(id) == holders.first()).unwrap_or(0);

@@ -49,7 +49,7 @@ impl Node {
 
     /// Adds [`Self::writes_refused`] to the error of a write, if it applies.
     pub(crate) async fn explain_min_copies(&self, mut error: ApiError) -> ApiError {
-        // What this node has applied is recent enough for an explanation.
+        // The local state is recent enough for an explanation.
         let ring = self.handle().read_local(|store| query::ring(store)).await;
         if let Some(reason) = ring.ok().and_then(|ring| self.writes_refused(&ring)) {
             error.detail = format!("{}; {reason}", error.detail);

@@ -1,7 +1,7 @@
 //! Chooses the file servers that receive new data.
 //!
-//! The leader decides for all nodes, because only it sees every upload in flight. Start with `leases`, by which a node
-//! asks for a placement; `allocator` answers on the leader, using the accounts in [`placer`].
+//! The leader decides for all nodes, because only it sees every upload in flight. Start with `leases`, through which a
+//! node requests a placement; `allocator` responds on the leader, using the lease table in [`placer`].
 
 pub(crate) mod allocator;
 pub(crate) mod free_space;

@@ -1,7 +1,7 @@
-//! What an extent needs now, since the plan may be minutes old.
+//! Determines the repair that an extent needs now, since the plan may be minutes old.
 //!
-//! Workers that ask together share one query, and one reading of the file servers' rows: with a thousand servers that takes
-//! longer than to copy a small file.
+//! Concurrent workers share one query and one read of the file server rows, which with a thousand servers takes longer
+//! than copying a small file.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use ringmaster_consensus::QueryKind;
 use ringmaster_domain::plan::{ClusterView, ExtentRepair, OwedExtent, mend};
 use ringmaster_domain::query;
 
-/// Extents of one query. Eyeballed: the first one waits a few milliseconds for the last.
+/// The most extents per query. An estimate that keeps a query to a few milliseconds.
 const AT_ONCE: usize = 256;
 
-/// Nothing where nothing can be done for it.
+/// `None` if there is nothing to do for the extent.
 type Needs = anyhow::Result<Option<(Arc<ClusterView>, ExtentRepair)>>;
 type Item = (OwedExtent, oneshot::Sender<Needs>);
 
-/// Takes questions. The task that answers them ends when the last clone is dropped.
+/// Submits extents to the assessment task, which ends when the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct Assessor {
     sender: mpsc::Sender<Item>,
@@ -32,10 +32,10 @@ impl Assessor {
         (Self { sender }, run(node, receiver))
     }
 
-    /// By a state that is no older than this call.
+    /// Assesses the extent against a state that is no older than this call.
     pub(super) async fn needs(&self, extent: OwedExtent) -> Needs {
         let (reply, answer) = oneshot::channel();
-        // Where the task has ended it is dropped, which says the same.
+        // If the task has ended, `reply` is dropped and the next line reports the error.
         drop(self.sender.send((extent, reply)).await);
         answer.await.context("the replication job has stopped")?
     }
@@ -55,7 +55,7 @@ async fn run(node: App, mut receiver: mpsc::Receiver<Item>) {
             Ok(extents.iter().map(needs).collect::<Vec<_>>())
         });
         let all = looked.await.unwrap_or_else(|error| replies.iter().map(|_| Err(anyhow!("{error}"))).collect());
-        // Whoever asked may have been stopped.
+        // The requesting worker may have been cancelled.
         replies.into_iter().zip(all).for_each(|(reply, needs)| drop(reply.send(needs)));
     }
 }

@@ -1,4 +1,4 @@
-//! Many small results, few log entries: what comes while one is under way makes up the next.
+//! Batches repair results into few log entries: results that arrive during one commit form the next.
 //!
 //! While repair yields to users, commits are spaced out, because each costs every directory node a sync. Last copies do not wait.
 
@@ -12,7 +12,8 @@ use crate::node::App;
 use ringmaster_domain::terms::{MAX_REHOMES, NewHome};
 use ringmaster_domain::{Command, Outcome, Proposal, command};
 
-/// Between commits that are not full. Copying continues meanwhile, and commits take 2 % of a disk with 150 operations a second.
+/// The pause between partial batches. Copying continues meanwhile, and commits take 2 % of a disk with 150 operations a
+/// second.
 const REST: Duration = Duration::from_millis(300);
 
 /// Whether a change took effect.
@@ -21,13 +22,13 @@ pub(super) enum Committed {
     Done,
     /// The record had changed meanwhile.
     Refused,
-    /// Nobody knows: the leader changed, or there is no majority.
+    /// The leader changed, or there is no quorum.
     Unknown,
 }
 
 type Item = (NewHome, Urgency, oneshot::Sender<Committed>);
 
-/// Takes changes. The task that commits them ends when the last clone is dropped.
+/// Submits changes to the commit task, which ends when the last clone is dropped.
 #[derive(Clone)]
 pub(super) struct Committer {
     sender: mpsc::Sender<Item>,
@@ -85,7 +86,7 @@ async fn run(node: App, limits: Limits, mut receiver: mpsc::Receiver<Item>) {
                 Some(refused) if refused.contains(&position) => Committed::Refused,
                 Some(_) => Committed::Done,
             };
-            // Whoever asked may have been stopped.
+            // The requesting worker may have been cancelled.
             let _ = reply.send(committed);
         }
         rested = Instant::now() + REST;

@@ -1,5 +1,5 @@
-//! Copies that turn out to be damaged or gone. What somebody met is looked at once more, and only then reported: a
-//! record stops counting a copy by it, and has another one made.
+//! Reports damaged and missing copies. A read error is confirmed first, because a report invalidates the copy and
+//! queues a repair.
 
 use std::sync::Arc;
 
@@ -11,7 +11,6 @@ use ringmaster_domain::terms::MAX_COPIES_LISTED;
 use ringmaster_domain::{Command, CopyAt, Outcome, Proposal, Schema, ServerId, Sha256, command};
 use ringmaster_platform::task;
 
-/// How a copy showed that something is wrong with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Sign {
     Corrupt,
@@ -19,8 +18,8 @@ enum Sign {
 }
 
 impl Node {
-    /// A read met `error` at a copy that counts: has it looked at in the background, and reported if it is as bad as that.
-    /// `size` and `sha256` are those of its blob, by the index.
+    /// Rechecks a copy in the background after a read failed with `error`, and reports it if the damage is confirmed.
+    /// `size` and `sha256` are the blob's values in the index.
     pub(crate) fn doubt(
         self: &Arc<Self>,
         at: ServerAddress,
@@ -54,7 +53,7 @@ impl Node {
             };
             tokio::select! {
                 () = look => {}
-                // Not held up by a disk that reads a large file.
+                // Shutdown does not wait for the verification of a large copy.
                 _ = stopped.changed() => {}
             }
         });
@@ -70,7 +69,7 @@ impl Node {
         }
     }
 
-    /// Whether the server says that it has no such copy, or no good one. Nothing where it does not say.
+    /// Whether the server reports the copy as missing or corrupt; `None` if the call fails otherwise.
     pub(crate) async fn lacks(&self, at: &ServerAddress, copy: CopyAt) -> Option<bool> {
         match self.blobs.head(at, copy.blob_id).await {
             Ok(found) => Some(found.copy_id != copy.copy_id),
@@ -79,7 +78,7 @@ impl Node {
         }
     }
 
-    /// Has copies stop counting, and their files be owed a repair; how many of them are new as that.
+    /// Marks copies as damaged and queues their files for repair. Returns how many were newly marked.
     pub(crate) async fn report_copies(&self, copies: &[CopyAt]) -> ApiResult<u32> {
         let mut rows = 0;
         for batch in copies.chunks(MAX_COPIES_LISTED) {
@@ -100,7 +99,7 @@ impl Node {
         Ok(rows)
     }
 
-    /// Lists copies that no record names as garbage; how many of them are new as that.
+    /// Marks unreferenced copies as garbage. Returns how many were newly marked.
     pub(crate) async fn condemn_copies(&self, copies: &[CopyAt]) -> ApiResult<u32> {
         let mut rows = 0;
         for batch in copies.chunks(MAX_COPIES_LISTED) {

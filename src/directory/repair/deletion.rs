@@ -57,11 +57,11 @@ impl Deletion {
     }
 }
 
-/// One node's judgement of a whole [`Deletion`].
+/// One node's verdict on an entire [`DeletionIntent`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Verdict {
     Confirm,
-    /// A record names some of the bytes.
+    /// A record still references some of the data.
     Named,
     /// Safe mode is on, a row is missing, a copy or file server is needed, or the node cannot vouch for its state.
     Abstain,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A cycle, which is a step and its rest, lasts so many times as long as the slowest recent step.
+/// The length of a cycle (a step and its rest), as a multiple of the slowest recent step.
 const CYCLE: u32 = 3;
 /// The next step begins after this time even if the last one has not ended. It is the guaranteed minimum speed of repair, and keeps
 /// a hung server from blocking its partners.
@@ -21,7 +21,8 @@ const SLOW_STEP: Duration = Duration::from_millis(20);
 const SLOW_FOR: Duration = Duration::from_secs(30);
 /// The shortest cycle of a slow disk. A step takes about five operations, so this is a sixth of a disk with 150 a second.
 const SLOW_CYCLE: Duration = Duration::from_millis(200);
-/// The same after a step of several packed copies. At [`SLOW_CYCLE`], these delay more than 1 % of users' writes on such a disk.
+/// The shortest cycle of a slow disk after a batch of packed copies. At [`SLOW_CYCLE`], batches delay more than 1 % of
+/// users' writes on such a disk.
 const SLOW_BATCH_CYCLE: Duration = LONGEST_CYCLE;
 
 /// The steps on one disk. A step consists of parts that begin at the same instant.
@@ -29,9 +30,9 @@ const SLOW_BATCH_CYCLE: Duration = LONGEST_CYCLE;
 pub(super) struct DutyCycle {
     /// The start of the latest step.
     began: Instant,
-    /// The total size of its parts that have not ended, in the caller's unit.
+    /// The total size of the latest step's unfinished parts, in the caller's unit.
     running: u64,
-    /// It has more than one part.
+    /// Whether the latest step has more than one part.
     is_batch: bool,
     slowest: Duration,
     /// When `slowest` was last updated.
@@ -52,7 +53,7 @@ impl DutyCycle {
         if self.running > 0 { next } else { next - next.saturating_duration_since(self.measured).mul_f64(1.0 - share) }
     }
 
-    /// The same after a full rest.
+    /// When the next step may begin after a full rest.
     fn next_step(&self) -> Instant {
         let cycle = if self.running > 0 { LONGEST_CYCLE } else { LONGEST_CYCLE.min(self.slowest * CYCLE) };
         let slow_cycle = if self.is_batch { SLOW_BATCH_CYCLE } else { SLOW_CYCLE };

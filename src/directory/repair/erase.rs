@@ -1,4 +1,4 @@
-//! Deleting the bytes that garbage rows list.
+//! Deletes the copies that are listed as garbage.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use ringmaster_domain::query;
 use ringmaster_domain::{Command, CopyAt, Proposal, ServerId, command};
 use ringmaster_protocol::batch::MAX_COPIES;
 
-/// Deletions under way at one server: as many as two calls hold, so that the server has the next ones while it syncs.
+/// Deletions in flight at one server: two full batches, so that the next is queued while the server syncs.
 const AT_ONCE: usize = 2 * MAX_COPIES;
 const PATIENCE: Duration = Duration::from_secs(10);
 

@@ -1,14 +1,13 @@
-//! What has run out ends: locks, holds, sessions, remembered operations, garbage rows.
+//! Removes expired locks, holds, sessions, idempotency records and garbage rows.
 //!
 //! ```text
 //! forever: wait for a tick, or for the next lock's end where that is sooner
 //!          while this node leads and something is due: propose an Expire
 //! ```
 //!
-//! A loop of its own beside the leader's: a lock's end must not wait for a look at the files, or for a command of the
-//! repair job. Each `Expire` ends the locks that are due first, and the loop turns to nothing else before all that is due
-//! has ended, so both the size of the batches and their number follow the backlog. One batch is in flight at a time: users'
-//! commands come in between.
+//! This loop is separate from the leader loop, so that lock expiry never waits for a scan or a repair command. Each
+//! `Expire` removes locks first, and the loop continues until nothing is due, so the size and number of batches follow
+//! the backlog. Only one batch is in flight, which lets users' commands interleave.
 
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ use crate::node::App;
 use ringmaster_domain::plan::{Expiries, endings};
 use ringmaster_domain::{Command, Outcome, Proposal};
 
-/// How often the state is looked at. No lock is shorter than a second, so each is met before its end.
+/// How often the state is checked. Locks last at least a second, so each is seen before it expires.
 const TICK: Duration = Duration::from_millis(250);
 
 /// Runs until the node is dropped.
@@ -40,7 +39,7 @@ pub(crate) async fn run(node: App) {
     }
 }
 
-/// Ends what is due, and says when to look again.
+/// Removes all expired records, and returns the delay until the next check.
 async fn work_off(node: &App) -> anyhow::Result<Duration> {
     while leads(node) {
         let now = node.handle().cluster_time();

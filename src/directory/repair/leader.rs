@@ -1,14 +1,14 @@
-//! The leader's loop: what must be done without anybody asking for it. (What ends by its time is `endings`' alone.)
+//! The leader's loop for background maintenance. Time-based expiry is handled by `expiry`.
 //!
 //! ```text
 //! forever: wait for a tick, a change of leader, or the end of some piece of work
 //!          if this node leads: plan(state) → tasks → propose what they come to
 //! ```
 //!
-//! `plan` is pure and reads the replicated state alone, so a new leader begins where the old one was, and nothing has
-//! to be handed over. Every node runs the loop; all but one find that they do not lead. What a leader has under way is
-//! in its `RepairScheduler`, which is dropped, and its work with it, as soon as the node finds that it leads no more: until
-//! then, whatever it proposes is judged by the state that it meets.
+//! `plan` is pure and reads only the replicated state, so a new leader resumes without a handover. Every node runs the
+//! loop, but only the leader acts. Its work in flight belongs to a `RepairScheduler`, which is dropped when the node
+//! notices that it has lost leadership. Late proposals are safe because `apply` validates them against the current
+//! state.
 
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ use ringmaster_domain::query;
 use ringmaster_domain::rows::ServerState;
 use ringmaster_domain::{Command, Proposal, ServerId, command};
 
-/// How often the state is looked at.
+/// How often the state is checked.
 const TICK: Duration = Duration::from_millis(250);
-/// A full server has room again so many percent of its capacity below the high-water mark.
+/// A full server accepts data again when its usage is this many percentage points below the high-water mark.
 const MARGIN: u64 = 2;
 
 /// Runs until the node is dropped.
@@ -72,7 +72,7 @@ async fn step(node: &App, shift: &mut RepairScheduler, ticked: bool) -> anyhow::
     shift.step().await
 }
 
-/// Heartbeats are never proposed; that a server has become full, or has room again, is.
+/// Proposes a change when a server becomes full or stops being full. Heartbeats themselves are not replicated.
 async fn note_full_servers(node: &App) -> anyhow::Result<()> {
     let servers = node.handle().read_local_as(QueryKind::Job, |store| query::servers(store)).await?;
     for server in servers.iter().filter(|server| server.state == ServerState::Up) {
@@ -100,8 +100,8 @@ async fn note_full_servers(node: &App) -> anyhow::Result<()> {
 }
 
 impl crate::node::Node {
-    /// Whether a server is full by its last heartbeat, with a margin, so that a server at the limit does not change its
-    /// state with every file. One whose disk takes no writes is as good as full.
+    /// Whether a server is full according to its last heartbeat, with hysteresis so that the state does not flap. A
+    /// server whose disk refuses writes counts as full.
     fn fullness(&self, server_id: ServerId, was_full: bool) -> Option<bool> {
         let heartbeat = self.servers.last(server_id)?;
         let percent = 100 - self.settings.high_water + if was_full { MARGIN } else { 0 };

@@ -1,12 +1,12 @@
 //! Bandwidth limits for repair, per file server and in total.
 //!
-//! Whoever wants to copy or verify says on which servers, and waits for a *place*. One task gives them out: whenever one is
-//! given back, asked for, or paid for, it goes through those who wait, the most urgent first, and lets in all for whom
-//! their servers have room. So no server is idle because another one is busy.
+//! A worker acquires a *permit* for the servers on which it copies or verifies. One task grants permits: after each
+//! request, release or refill it scans the waiters in priority order and admits all whose servers have capacity. A busy
+//! server therefore never leaves another idle.
 //!
-//! Small copies pay from a token bucket of each of their servers, and of the cluster. A large one would pay for minutes:
-//! instead it takes a lane at each server, which has a fixed part of the bandwidth, and small ones have the rest. So
-//! nothing large ever holds up what is small. Another way, with one bucket for all, had a file with one copy wait for an hour.
+//! Small copies draw from a token bucket for each of their servers and one for the cluster. A large copy would drain a
+//! bucket for minutes and block urgent repairs. It instead takes a *lane* at each server, which is a fixed share of the
+//! bandwidth, and small copies use the remainder.
 //!
 //! If `replication.server_bandwidth` fixes the rate, last copies get several times as much. Otherwise the rate depends on the
 //! clients' load:
@@ -17,7 +17,7 @@
 //! - Other work *yields* in proportion to the load. Its bandwidth shrinks, and small copies run in the steps of a [`DutyCycle`],
 //!   since their cost is disk operations and not bytes.
 //!
-//! A change affects the next places; those that are taken end with their extents.
+//! A change in load affects only new permits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,26 +33,27 @@ use ringmaster_domain::ServerId;
 use ringmaster_protocol::batch::{MAX_COPIES, MAX_COPY_BYTES};
 use ringmaster_protocol::registration::IDLE_LOAD;
 
-/// What is larger takes a lane. It is the size of the smallest extent that a policy may ask for.
+/// Larger extents use a lane. This is the smallest extent size that a policy allows.
 pub(super) const SMALL_BYTES: u64 = 4 * 1024 * 1024;
-/// Small copyings and verifications share so many slots of each server: one call is full with as many copies.
+/// The slots per server that small copies and verifications share; equal to the copies in one full batch.
 pub(super) const SLOTS: u64 = MAX_COPIES as u64;
-/// What has a call of its own takes so many of them, because it takes a connection and a thread.
+/// The slots of an unbatched call, which occupies a connection and a thread.
 const SLOTS_OF_A_CALL: u64 = 4;
-/// And so many where no bandwidth holds it back: beside dozens of them a lane would get too little of a disk to end in time.
+/// The slots of an unbatched call that bandwidth does not throttle. Dozens of such calls would slow a lane on the same
+/// disk until it times out.
 const SLOTS_OF_A_FAST_CALL: u64 = 32;
 /// The size of a step, which costs its target one round of syncs: one copy with a file of its own, or up to 1 MiB of packed ones.
 const SLOTS_OF_A_STEP: u64 = SLOTS_OF_A_FAST_CALL;
-/// What goes in a batch takes one for each of so many bytes, which are in this node's memory meanwhile.
+/// A batched copy takes one slot per this many bytes, which this node buffers in memory.
 const SLOT_BYTES: u64 = MAX_COPY_BYTES / SLOTS_OF_A_CALL;
-/// So many times the bandwidth of a server is for files of which no more than one copy is left.
+/// The factor on a server's bandwidth for extents with at most one copy left.
 const ENDANGERED: u64 = 4;
 /// The load, in percent, at which repair yields fully. Queues at a disk grow quickly once it is busy half of the time.
 const HEAVY_LOAD: u8 = 50;
-/// For so long ahead a bucket may be in debt. Without it each copy would wait for the one before.
+/// How far a token bucket may be overdrawn. Without it, each copy would wait for the previous one.
 const AHEAD: Duration = Duration::from_millis(100);
 
-/// Which of those who wait comes first: repairs before moves, then the fewest copies, then the smallest.
+/// The order of waiting work: repairs before moves, then the fewest valid copies, then the smallest size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Urgency {
     pub(super) is_move: bool,
@@ -61,12 +62,12 @@ pub(super) struct Urgency {
 }
 
 impl Urgency {
-    /// What it is sorted by. Copies that share calls count as equally large: they keep the order in which they lie on the disk.
+    /// The sort key. All batchable copies count as equally large, which preserves their order on the disk.
     pub(super) fn rank(self) -> Self {
         Self { size: self.size.max(MAX_COPY_BYTES), ..self }
     }
 
-    /// The slots that a small copy takes, in a batch where it fits into one.
+    /// The slots that a small copy takes, assuming that it is batched if it fits.
     pub(super) fn slots(self) -> u64 {
         self.size.div_ceil(SLOT_BYTES).clamp(1, SLOTS_OF_A_CALL)
     }
@@ -81,13 +82,13 @@ impl Urgency {
         self.counted <= 1 && !self.is_move
     }
 
-    /// How much more of a server it may take than others.
+    /// The factor by which this work may exceed a server's normal bandwidth.
     const fn weight(self) -> u64 {
         if self.is_last_copy() { ENDANGERED } else { 1 }
     }
 }
 
-/// A clone shares the limits.
+/// Grants permits for repair transfers. Clones share the same limits.
 #[derive(Clone, Debug)]
 pub(super) struct Limits {
     shared: Arc<Shared>,
@@ -108,7 +109,7 @@ struct State {
     loads: BTreeMap<ServerId, u8>,
     duty: BTreeMap<ServerId, DutyCycle>,
     waiting: BTreeMap<(Urgency, u64), Waiting>,
-    /// The number of the last one who asked.
+    /// The sequence number of the latest request.
     last: u64,
 }
 
@@ -120,18 +121,18 @@ struct Waiting {
     tell: oneshot::Sender<Place>,
 }
 
-/// How much of one bandwidth is used.
+/// The bandwidth in use on one server, or in the whole cluster.
 #[derive(Clone, Copy, Debug)]
 struct Use {
-    /// When all that was taken from the bucket is paid for.
+    /// When the token bucket will be out of debt.
     paid: Instant,
     slots: u64,
     lanes: u32,
-    /// Bytes per second that the lanes have.
+    /// Bytes per second reserved by lanes.
     reserved: u64,
 }
 
-/// A place at some servers. Dropping it gives it back.
+/// Permission for one transfer on a set of servers. Dropping it releases the capacity.
 #[derive(Debug)]
 pub(super) struct Place {
     shared: Arc<Shared>,
@@ -140,14 +141,14 @@ pub(super) struct Place {
     slots: u64,
     weight: u64,
     began: Instant,
-    /// The servers at which it is part of a step.
+    /// The servers at which the transfer is part of a duty cycle step.
     stepping: Vec<ServerId>,
-    /// How fast.
+    /// The rate limit of the transfer.
     pub(super) bytes_per_second: u64,
 }
 
 impl Limits {
-    /// The limits, and the task that gives out places. It has no end of its own.
+    /// Returns the limiter and the task that grants permits, which runs until it is dropped.
     pub(super) fn start(settings: ReplicationSettings) -> (Self, impl Future<Output = ()> + Send) {
         let cluster = Use::new(Instant::now());
         let (servers, loads, duty, waiting) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
@@ -166,12 +167,12 @@ impl Limits {
         !self.shared.settings.limits_idle_servers && self.shared.lock().loads.values().all(|load| *load > IDLE_LOAD)
     }
 
-    /// Waits for a place at each of the servers: at all of them at once, so that two of these never wait for one another.
+    /// Waits for a permit on all `servers` atomically, so that two workers cannot deadlock.
     pub(super) async fn place(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
         self.wait(urgency, servers, SLOTS_OF_A_CALL).await
     }
 
-    /// The same for a copy that shares its calls with others.
+    /// Like `acquire`, for a copy that is sent in a batch.
     pub(super) async fn place_in_batch(&self, urgency: Urgency, servers: &[ServerId]) -> Place {
         self.wait(urgency, servers, urgency.slots()).await
     }
@@ -187,7 +188,7 @@ impl Limits {
         self.shared.changed.notify_one();
         match told.await {
             Ok(place) => place,
-            // The task that gives out places is gone, and with it whoever would want this one.
+            // The granting task has stopped, so this worker is being cancelled too.
             Err(_) => std::future::pending().await,
         }
     }
@@ -206,7 +207,7 @@ async fn give_out(shared: Arc<Shared>) {
             () = shared.changed.notified() => {}
             () = paid => {}
         }
-        // Workers come and go by the hundred: one look for all of them.
+        // Yield so that one scan handles the changes of many workers.
         tokio::task::yield_now().await;
     }
 }
@@ -216,7 +217,8 @@ impl Shared {
         self.state.lock()
     }
 
-    /// Lets in all for whom there is room; when there may be for another one, though no place is given back until then.
+    /// Grants every request that fits. Returns the earliest time at which another may fit without a permit being
+    /// released.
     fn admit(self: &Arc<Self>, now: Instant) -> Option<Instant> {
         let mut next: Option<Instant> = None;
         let mut state = self.lock();
@@ -273,19 +275,19 @@ impl Shared {
         }
         drop(state);
         for (tell, place) in let_in {
-            // Who hung up in this moment gives it back by dropping it.
+            // If the waiter was just cancelled, the permit is dropped and thereby released.
             _ = tell.send(place);
         }
         next
     }
 }
 
-/// When there is room.
+/// When a permit can be granted.
 enum Room {
     Now,
-    /// Once what was taken is paid for, or a rest is over.
+    /// When the token buckets have refilled, or a duty cycle's rest ends.
     At(Instant),
-    /// Once a place is given out or back.
+    /// After another permit is granted or released.
     Later,
 }
 
@@ -295,11 +297,11 @@ impl State {
         self.loads.get(&id).map_or(HEAVY_LOAD, |load| HEAVY_LOAD.min(*load))
     }
 
-    /// So many times its bandwidth is a server's equal part of the cluster's, among those that have something to do.
+    /// An equal share of the cluster's bandwidth among the active servers, as a multiple of the per-server bandwidth.
     fn idle_weight(&self, settings: &ReplicationSettings) -> u64 {
         let working = self.servers.iter().filter(|(_, at)| at.lanes > 0 || at.slots > 0).map(|(id, _)| id);
         let busy: BTreeSet<_> = working.chain(self.waiting.values().flat_map(|waiting| &waiting.servers)).collect();
-        // Each copying is at two servers.
+        // Each transfer involves two servers.
         settings.bytes_per_second / busy.len().div_ceil(2).max(1) as u64 / settings.server_bytes_per_second
     }
 
@@ -326,9 +328,9 @@ impl State {
         steps.max().filter(|at| *at > now)
     }
 
-    /// Takes a place, and says how fast it may be used.
+    /// Reserves the capacity for a permit, and returns its rate in bytes per second.
     ///
-    /// What a server gives is counted by its weight: then the part that is left for others is the same.
+    /// The charge to each server is divided by `weight`, so the share left for other work stays the same.
     fn take(&mut self, settings: &ReplicationSettings, waiting: &Waiting, weight: u64, now: Instant) -> u64 {
         let of = waiting.urgency;
         let is_lane = of.size > SMALL_BYTES;
@@ -359,13 +361,12 @@ impl State {
     }
 }
 
-/// What lanes take of a bandwidth at the most: three quarters.
+/// The most bandwidth that lanes may reserve: three quarters.
 const fn for_lanes(bytes_per_second: u64) -> u64 {
     bytes_per_second / 4 * 3
 }
 
-/// How fast a lane is: all of a server's together have no more than their part of its bandwidth, and one alone no more than
-/// that of the cluster's.
+/// The rate of one lane: an equal share of a server's lane budget times `weight`, capped at the cluster's lane budget.
 fn lane(settings: &ReplicationSettings, weight: u64) -> u64 {
     let of_server = for_lanes(settings.server_bytes_per_second) / u64::from(settings.streams.max(1));
     let of_server = of_server.saturating_mul(weight);

@@ -9,9 +9,9 @@
 //!                              the fewest copies first, then the smallest; large extents in lanes of their own
 //! ```
 //!
-//! It runs on the leader, and everything it remembers may be lost at any moment: the queue, the marks of the round, what
-//! is under way. The next leader's plan finds the same work, since nothing is taken off any list before its copy is
-//! committed; a copy that was made and not committed is condemned at once, or found by its server's inventory.
+//! The job runs on the leader, and its queue, scan positions and work in flight may be lost at any time. The next
+//! leader plans the same work, because a repair stays listed until its copy is committed. An uncommitted copy is marked
+//! as garbage at once, or found by its server's inventory.
 //!
 //! A round begins every `replication.interval`, and earlier when a server's state changes or a repair is asked for.
 

@@ -1,4 +1,4 @@
-//! How the replication job gets on: counted on the leader, told to whoever asks.
+//! Progress and metrics of the repair job, which are counted on the leader.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,15 +10,15 @@ use tokio::time::Instant;
 
 use ringmaster_telemetry::{Counter, Gauge, Histogram, Metrics};
 
-/// The rate is that of the last so many seconds.
+/// The period over which the copy rate is averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 /// Copies within this time share one entry, which bounds the window at about a hundred entries.
 const RATE_STEP: Duration = Duration::from_millis(100);
 
-/// What only the leader knows of the job.
+/// The part of the repair status that only the leader knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JobStatus {
-    /// Files that are being mended or moved.
+    /// Files that are being repaired or moved.
     pub(crate) in_flight: u64,
     /// Bytes copied per second, over the last ten seconds.
     pub(crate) bytes_per_second: u64,
@@ -26,7 +26,7 @@ pub(crate) struct JobStatus {
     pub(crate) last_run_at_wall_ms: Option<u64>,
 }
 
-/// The account of one node. It goes on counting through changes of leadership.
+/// One node's repair counters, which persist across leadership changes.
 pub(crate) struct Progress {
     pub(crate) copied_bytes: Counter,
     pub(crate) copied: Counter,
@@ -111,7 +111,7 @@ impl Progress {
         self.last_run.store(wall_ms, Ordering::Relaxed);
     }
 
-    /// As this node counts it.
+    /// The status according to this node's counters.
     pub(crate) fn status(&self) -> JobStatus {
         let recent = self.recent.lock();
         let within = recent.iter().filter(|(at, _)| at.elapsed() <= RATE_WINDOW);

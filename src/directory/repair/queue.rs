@@ -1,8 +1,7 @@
 //! Extents that wait for a worker, the most urgent first.
 //!
-//! Small and large ones wait apart and have workers of their own: however many large ones there are, they take neither the
-//! places in the queue nor the workers that small ones need. Likewise, last copies never wait for the workers of other extents, which
-//! may be yielding to clients for minutes.
+//! Small and large extents have separate queues and workers, so large extents cannot starve small ones. Likewise, last
+//! copies never wait for the workers of other extents, which may be yielding to clients for minutes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,27 +9,27 @@ use super::limits::{SLOTS, SMALL_BYTES, Urgency};
 use ringmaster_domain::ExtentAt;
 use ringmaster_domain::plan::OwedExtent;
 
-/// Extents of each size that wait for a worker.
+/// The queue capacity of each size class.
 pub(super) const LENGTH: usize = 512;
-/// How much is in workers' hands, however few file servers there are: slots of small extents, and large extents.
+/// The lower bound of the limit on work in flight: slots for small extents, and a count of large extents.
 const LEAST_LOAD: [u64; 2] = [512, 8];
-/// The same however many there are. Eyeballed: the small ones have no more than 64 MiB in this node's memory, or twice that
-/// while last copies overtake other work.
+/// The upper bound of the limit on work in flight. An estimate that keeps small extents within 64 MiB of this node's
+/// memory, or twice that while last copies overtake other work.
 const MOST_LOAD: [u64; 2] = [2048, 128];
-/// Small ones begin when so many slots are free, so that they share queries, calls and syncs. Eyeballed.
+/// Small extents start when this many slots are free, so that they share queries, calls and syncs. An estimate.
 const WAVE: u64 = 192;
 
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// Small ones, and large ones.
+    /// Index 0 holds small extents and index 1 large ones, here and in the arrays below.
     waiting: [BTreeMap<(Urgency, ExtentAt), OwedExtent>; 2],
-    /// With what each adds to the load, and whether it is a last copy.
+    /// The extents in flight, each with its load and whether it is a last copy.
     working: [BTreeMap<ExtentAt, (u64, bool)>; 2],
     load: [u64; 2],
     /// The part of `load` that is for last copies.
     last_copy_load: [u64; 2],
     known: BTreeSet<ExtentAt>,
-    /// Some did not fit in. They are found again in the next round.
+    /// Whether an extent was dropped because the queue was full. The next round finds it again.
     left_out: bool,
 }
 
@@ -43,7 +42,7 @@ fn lane(extent: &OwedExtent) -> usize {
 }
 
 impl Queue {
-    /// Takes in an extent that is not here yet. `must`, it is taken in however many there are.
+    /// Adds an extent unless it is already present. `force` ignores the capacity.
     pub(super) fn add(&mut self, extent: OwedExtent, must: bool) {
         let waiting = &mut self.waiting[lane(&extent)];
         let overtakes = urgency(&extent).is_last_copy()
@@ -56,7 +55,7 @@ impl Queue {
         }
     }
 
-    /// Whether it waits, or is in a worker's hands.
+    /// Whether the extent is queued or in flight.
     pub(super) fn knows(&self, at: ExtentAt) -> bool {
         self.known.contains(&at)
     }
@@ -65,12 +64,12 @@ impl Queue {
         self.known.is_empty()
     }
 
-    /// Those that there are workers for now, with so many file servers in the ring, each in `streams` large copyings. Small ones
-    /// wait for a whole wave of workers unless they are `overdue`.
+    /// Takes the extents that can start now, given `servers` file servers with `streams` large transfers each. Small
+    /// extents wait for a full wave of slots unless they are `overdue`.
     pub(super) fn take(&mut self, servers: usize, streams: u32, overdue: bool) -> Vec<OwedExtent> {
         let mut taken = Vec::new();
         for (lane, of_a_server) in [SLOTS, u64::from(streams)].into_iter().enumerate() {
-            // Each copying is at two servers.
+            // Each transfer involves two servers.
             let most = (servers as u64 * of_a_server / 2).clamp(LEAST_LOAD[lane], MOST_LOAD[lane]);
             if lane == 0 && !overdue && self.competing_load(lane) + WAVE.min(self.waiting[lane].len() as u64) > most {
                 continue;
@@ -95,7 +94,7 @@ impl Queue {
         if is_last_copy { self.last_copy_load[lane] } else { self.load[lane] }
     }
 
-    /// A worker is done with it.
+    /// Removes an extent whose worker has finished.
     pub(super) fn done(&mut self, at: ExtentAt) {
         self.known.remove(&at);
         for (lane, working) in self.working.iter_mut().enumerate() {
@@ -105,12 +104,12 @@ impl Queue {
         }
     }
 
-    /// How many more small ones are welcome.
+    /// How many more small extents fit.
     pub(super) fn room(&self) -> usize {
         LENGTH - self.waiting[0].len().min(LENGTH)
     }
 
-    /// Whether some were left out for which there is room by now. It is told once.
+    /// Returns true once if the queue has overflowed and has capacity again.
     pub(super) fn wants_left_out(&mut self) -> bool {
         let wants = self.left_out && self.waiting[1].len() < LENGTH / 2;
         self.left_out &= !wants;

@@ -1,4 +1,4 @@
-//! The repair scheduler of one leadership term: a queue, workers, and how far the round has come.
+//! The repair scheduler of one leadership term: the queue, the workers, and the progress of the current round.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,32 +26,31 @@ use ringmaster_domain::rows::{Server, ServerState, SweepKind};
 use ringmaster_domain::{ClusterTime, Command, CopyAt, ExtentAt, Outcome, Proposal, ServerId};
 use ringmaster_protocol::registration::IDLE_LOAD;
 
-/// How many batches of one command are proposed before the loop turns to other things.
+/// The most consecutive batches of one command before the loop continues with other work.
 const BATCHES_AT_ONCE: usize = 8;
-/// The same of what works off what was deleted, beside the loop: so many, and the rest with the next look. One is in flight at
-/// a time, and users' commands come in between.
+/// The most `Reap` batches per pass and reaper; the rest waits for the next pass. Each reaper has one batch in flight,
+/// so users' commands can interleave.
 const REAPS_AT_ONCE: usize = 64;
-/// The most of those in flight while files are being patched.
+/// The most concurrent `Reap` batches while files are being patched.
 const MAX_REAPERS: i64 = 8;
-/// How many windows in a row are looked at where nothing in them can be mended.
+/// The most consecutive plans in one step while they find nothing to repair.
 const PLANS_AT_ONCE: usize = 16;
-/// Rounds that events call for are this far apart at least.
+/// The minimum interval between rounds that events trigger.
 const EARLIEST: Duration = Duration::from_millis(500);
-/// Rounds while the room of some file server is wanted are this far apart at most.
+/// The maximum interval between rounds while a file server is low on space.
 const WHILE_PRESSED: Duration = Duration::from_secs(4);
-/// How often the state is looked at for such events.
+/// How often the state is polled for events that trigger a round.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// What ended.
 enum Ended {
     Extent(ExtentAt, Repaired),
     Erasure(ServerId, anyhow::Result<()>),
     Reaping(anyhow::Result<()>),
-    /// What all of it stands on: a part that has no end of its own.
+    /// A supporting task, which normally runs for the whole term.
     Support,
 }
 
-/// The leader's work. Dropping it stops everything that it has under way.
+/// Runs the leader's repair work. Dropping it cancels all work in flight.
 pub(crate) struct RepairScheduler {
     node: App,
     worker: Worker,
@@ -60,31 +59,32 @@ pub(crate) struct RepairScheduler {
     walks: Walks,
     round: RoundPosition,
     began: Option<Instant>,
-    /// The round has been through everything, and all of it is done.
+    /// The round has scanned everything, and all its work has finished.
     over: bool,
-    /// The round has been through everything; some of it may still be in the works.
+    /// The round has scanned everything, but work may still be in flight.
     passed: bool,
-    /// How long it took is told. What is listed after that belongs to it, and not to its time.
+    /// The round's duration has been recorded. Repairs listed later join the round without extending it.
     measured: bool,
-    /// A part of the job has failed in a way that nobody foresaw.
+    /// A task has failed unexpectedly.
     broken: bool,
-    /// Servers that are deleting.
+    /// Servers with an erasure in flight.
     erasing: BTreeSet<ServerId>,
-    /// One of them is done, and may have more to delete.
+    /// An erasure has just finished, so its server may have more garbage.
     erased: bool,
     reaping: bool,
-    /// Servers whose room is wanted, and what no running read needs. As of the beginning of the round.
+    /// Servers that need free space. They may erase garbage listed before `unread_before`, which is determined at the
+    /// start of the round.
     pressed: BTreeSet<ServerId>,
     unread_before: ClusterTime,
     signal: Signal,
-    /// Something has happened that the running round may have passed by.
+    /// The state has changed in a way that the current round may have missed.
     again: bool,
     looked: Option<Instant>,
-    /// When what is to be repaired was last listed from its front.
+    /// When the scan of pending repairs was last restarted.
     listed: Option<Instant>,
-    /// Servers that are down and have files, with the moment from which that is known here.
+    /// Down servers whose files need repair, and when this node first noticed.
     recovering: BTreeMap<ServerId, Instant>,
-    /// Servers that are down, and how far they are still waited for.
+    /// Servers that are down or verifying their copies, and the stage of their grace period.
     absent: BTreeMap<ServerId, Absence>,
     log_load: LogLoad,
 }
@@ -129,7 +129,7 @@ impl RepairScheduler {
         }
     }
 
-    /// Returns when a piece of work has ended.
+    /// Waits for a task to finish, and handles its result.
     pub(crate) async fn ended(&mut self) {
         match self.tasks.join_next().await {
             Some(Ok(ended)) => self.take_in(ended),
@@ -138,7 +138,7 @@ impl RepairScheduler {
         }
     }
 
-    /// What a failed task had in hand is not known: the whole shift is begun anew.
+    /// The work of a failed task is unknown, so the whole scheduler must be replaced.
     fn broke(&mut self, error: &tokio::task::JoinError) {
         tracing::error!(%error, "a task of the replication job failed and is restarting");
         self.broken = true;
@@ -171,7 +171,7 @@ impl RepairScheduler {
         }
     }
 
-    /// Looks at what is due and begins it.
+    /// Starts the work that is due.
     pub(crate) async fn step(&mut self) -> anyhow::Result<()> {
         while let Some(ended) = self.tasks.try_join_next() {
             match ended {
@@ -190,8 +190,8 @@ impl RepairScheduler {
         if self.begin_round_if_due() {
             self.unread_before = if self.pressed.is_empty() { ClusterTime(0) } else { self.node.unread_before().await };
         }
-        // The trash is looked at with each tick, and garbage whenever a server has none left; files only while there is room
-        // for them.
+        // Plan at each tick for the trash, after each erasure for garbage, and for repairs only while the queue has
+        // capacity.
         let mut due = std::mem::take(&mut self.erased) || looks;
         for _ in 0..PLANS_AT_ONCE {
             let hungry = !self.over && self.queue.room() > queue::LENGTH / 2;
@@ -204,7 +204,7 @@ impl RepairScheduler {
         Ok(())
     }
 
-    /// Notices what calls for a round before its time.
+    /// Detects changes that require an early round.
     async fn look(&mut self) -> anyhow::Result<()> {
         let looking = self.node.handle().read_local_as(QueryKind::Job, |store| {
             let (signal, servers) = (query::signal(store)?, query::servers(store)?);
@@ -217,7 +217,7 @@ impl RepairScheduler {
         self.note_recoveries(&signal);
         self.note_pressure(&signal);
         self.note_load(&signal);
-        // Time alone ends the waiting for a server that is down, or does not vouch for itself.
+        // The grace period of a down or unverified server expires with time, without any change of state.
         let (patience, now) = (self.node.settings.patience, self.node.handle().cluster_time());
         let down = servers.iter().filter(|server| server.state == ServerState::Down);
         let mut absent: BTreeMap<_, _> = down.map(|server| (server.server_id, patience.absence(server, now))).collect();
@@ -228,7 +228,7 @@ impl RepairScheduler {
             (self.signal, self.absent) = (signal, absent);
             self.again = true;
         } else if signal != self.signal && self.may_list_again() && self.round.list_again() {
-            // The rest of the round goes on: where users keep writing files that have too few copies, none would find its end.
+            // Do not restart the round: it would never finish while users keep writing under-replicated files.
             (self.signal, self.listed) = (signal, Some(Instant::now()));
             self.over = false;
         }
@@ -255,8 +255,8 @@ impl RepairScheduler {
         }
     }
 
-    /// A full server wants room, and all do while a file was refused for want of it. What a disk refuses to delete is
-    /// no room.
+    /// A server needs space if it is full, and all do after a file was rejected for lack of space. Disks that refuse
+    /// writes are excluded, because they cannot delete either.
     fn note_pressure(&mut self, signal: &Signal) {
         let wanted = self.node.servers.is_room_wanted();
         let serving = signal.servers.iter().filter(|server| server.state != ServerState::Down);
@@ -275,23 +275,23 @@ impl RepairScheduler {
         }
     }
 
-    /// From the beginning of one round to that of the next, where nothing calls for it earlier.
+    /// The interval between the starts of rounds, unless an event triggers one earlier.
     fn interval(&self) -> Duration {
         let interval = self.node.settings.replication.interval;
         if self.pressed.is_empty() { interval } else { interval.min(WHILE_PRESSED) }
     }
 
-    /// Whether what was newly listed is looked at within this round. In one that takes longer than it should that is done now and
-    /// then: otherwise the next one looks at it.
+    /// Whether newly listed repairs may join the current round. An overdue round accepts them once per interval while
+    /// it is still scanning; otherwise they wait for the next round.
     fn may_list_again(&self) -> bool {
         let within = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < self.interval());
         within(self.began) || !(self.passed || within(self.listed))
     }
 
-    /// Whether one was begun.
+    /// Returns whether a round was started.
     fn begin_round_if_due(&mut self) -> bool {
         let elapsed = self.began.map(|at| at.elapsed());
-        // Files that take long, and walks, do not hold up the next look at everything else.
+        // Slow repairs and sweeps do not delay the next round.
         let due = elapsed.is_none_or(|elapsed| elapsed >= self.interval() && (self.over || self.passed));
         self.again |= self.passed && self.queue.wants_left_out();
         let early = self.again && elapsed.is_none_or(|elapsed| elapsed >= EARLIEST);
@@ -311,9 +311,9 @@ impl RepairScheduler {
         true
     }
 
-    /// Whether the next call may find more: this one found nothing in its windows, and there are others.
+    /// Plans the next windows and dispatches their tasks. Returns true if it found nothing and more windows remain.
     async fn plan_ahead(&mut self) -> anyhow::Result<bool> {
-        // Who cannot write cannot delete either. What is listed there waits.
+        // A disk that refuses writes cannot delete either, so its garbage waits.
         let refusing = self.node.servers.refusals().into_keys();
         let observed = Observed {
             now: self.node.handle().cluster_time(),
@@ -359,8 +359,8 @@ impl RepairScheduler {
             Task::Propose(command) => self.propose_all(command).await?,
             Task::Mend(candidate) => self.queue.add(candidate, false),
             Task::Walk(mut window) => {
-                // A file that is looked after already needs no second look, and the walk does not wait for it: it is owed what
-                // it lacks when the walk has passed.
+                // The sweep does not wait for extents that are already queued. A sweep for copies records them as
+                // pending repair instead.
                 let (known, extents) = window.extents.into_iter().partition(|candidate| self.queue.knows(candidate.at));
                 let known: Vec<OwedExtent> = known;
                 window.extents = extents;
@@ -369,7 +369,7 @@ impl RepairScheduler {
                 }
                 let extents = window.extents.clone();
                 self.walks.open(window);
-                // The walk goes on when all of them are done.
+                // The sweep advances when all these extents are done.
                 extents.into_iter().for_each(|candidate| self.queue.add(candidate, true));
             }
             Task::Erase(copies) => self.begin_erasure(copies),
@@ -377,7 +377,7 @@ impl RepairScheduler {
         Ok(())
     }
 
-    /// Each server deletes in its own time. Nothing more is planned for it meanwhile.
+    /// Starts an erasure on one server. No further erasure is planned for that server until it finishes.
     fn begin_erasure(&mut self, copies: Vec<CopyAt>) {
         if let Some(server_id) = copies.first().map(|copy| copy.server_id)
             && self.erasing.insert(server_id)
@@ -387,7 +387,7 @@ impl RepairScheduler {
         }
     }
 
-    /// Beside everything else: repairs must not wait for a million files that were deleted.
+    /// Reaps in a separate task, so that repairs do not wait behind a mass deletion.
     fn begin_reaping(&mut self, command: Command) {
         if !std::mem::replace(&mut self.reaping, true) {
             let node = self.node.clone();
@@ -403,7 +403,7 @@ impl RepairScheduler {
         }
     }
 
-    /// In batches that each leave the log free in between; what is left after some is planned again.
+    /// Proposes a command in up to `MAX_BATCHES` batches. Any remaining work is planned again.
     async fn propose_all(&self, command: Command) -> anyhow::Result<()> {
         propose_batches(&self.node, command, BATCHES_AT_ONCE).await.map(drop)
     }
@@ -419,14 +419,14 @@ async fn reap(node: &App, command: Command) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns whether work is left after `most` batches.
+/// Returns whether work is left after `max_batches` batches.
 async fn propose_batches(node: &App, command: Command, most: usize) -> anyhow::Result<bool> {
     for _ in 0..most {
         let proposal = Proposal::new(command.clone());
         match node.handle().propose(proposal).await? {
             Ok(Outcome::Progress { more: true, rows }) if rows > 0 => {}
             Ok(_) => return Ok(false),
-            // Somebody else was faster: the next look will see.
+            // The state changed since planning; the next plan sees the new state.
             Err(rejection) if !rejection.kind.is_final() => {
                 tracing::debug!(?command, reason = rejection.detail, "a maintenance command of the leader was stale");
                 return Ok(false);

@@ -1,4 +1,4 @@
-//! Which copies are being looked at, since a read met something wrong with them, and which were lately.
+//! Limits and deduplicates the checks of copies on which a read has failed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,15 +11,15 @@ use tokio::time::Instant;
 use crate::hooks::tuned_delay;
 use ringmaster_domain::CopyAt;
 
-/// Copies that are looked at on behalf of reads at once. Each may be a whole file read from a disk; more are let go,
-/// since the next read or the scrubber meets the damage again.
+/// Each check may read a whole copy from disk. Excess checks are skipped, since the next read or scrub finds the damage
+/// again.
 const LOOKS: usize = 4;
-/// A copy that many people read is looked at once in this time, which a repair usually takes.
+/// A copy is checked at most once in this time, which usually suffices for a repair.
 const QUIET: Duration = Duration::from_secs(60);
-/// The most copies that are remembered for that.
+/// The maximum number of recent checks that are remembered.
 const REMEMBERED: usize = 1024;
 
-/// The looks that reads have asked for.
+/// The running and recent checks that failed reads have triggered.
 pub(crate) struct Suspects {
     slots: Arc<Semaphore>,
     lately: Mutex<BTreeMap<CopyAt, Instant>>,
@@ -30,9 +30,8 @@ impl Suspects {
         Self { slots: Arc::new(Semaphore::new(LOOKS)), lately: Mutex::default() }
     }
 
-    /// A turn at looking at the copy; nothing where it was looked at lately, or too many are being looked at.
+    /// A permit to check the copy; `None` if it was checked recently or too many checks are running.
     pub(crate) fn turn(&self, copy: CopyAt) -> Option<OwnedSemaphorePermit> {
-        // No code that holds this can panic between two steps of one change.
         let mut lately = self.lately.lock();
         lately.retain(|_, at| at.elapsed() < tuned_delay("pause between checks of a copy", QUIET, 2_000..=20_000));
         if lately.contains_key(&copy) || lately.len() >= REMEMBERED {

@@ -1,4 +1,4 @@
-//! Walks over all extents: a window is in the works until each of its extents is done, and then the walk advances.
+//! Tracks sweeps over all extents. A sweep advances when every extent of its current window is done.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use ringmaster_domain::rows::SweepKind;
 use ringmaster_domain::terms::MAX_COPIES_LISTED;
 use ringmaster_domain::{Command, ExtentAt, command};
 
-/// The windows that are in the works, at most one for each walk.
+/// The windows in progress, at most one per sweep.
 #[derive(Debug, Default)]
 pub(super) struct Walks {
     windows: BTreeMap<SweepKind, Open>,
@@ -31,7 +31,7 @@ impl Walks {
         self.windows.insert(window.kind, Open { window, left, failed });
     }
 
-    /// An extent of some window is done, or could not be.
+    /// Records that the work on an extent has finished, successfully or not.
     pub(super) fn extent_done(&mut self, at: ExtentAt, mended: bool) {
         for open in self.windows.values_mut() {
             if open.left.remove(&at) && !mended {
@@ -40,7 +40,7 @@ impl Walks {
         }
     }
 
-    /// Takes out the windows of which nothing is left, as the commands that enter them.
+    /// Removes the finished windows, and returns the commands that advance their sweeps.
     pub(super) fn finished(&mut self) -> Vec<Command> {
         let done: Vec<SweepKind> =
             self.windows.iter().filter(|(_, open)| open.left.is_empty()).map(|(kind, _)| *kind).collect();
@@ -52,12 +52,12 @@ impl Open {
     fn advance(self) -> Command {
         let Window { kind, since, through, done, short, .. } = self.window;
         let mut owed = self.failed;
-        // A file that was not moved for the sake of balance is owed nothing; the walk need not begin again at once.
+        // A failed rebalancing move needs no repair, and the sweep need not restart at once.
         let short = short || (kind == SweepKind::Balance && !owed.is_empty());
         if kind == SweepKind::Balance {
             owed.clear();
         }
-        // A window has no more files than that; if it had, the next walk would find the others.
+        // A window never exceeds this limit; if it did, the next sweep would find the rest.
         owed.truncate(MAX_COPIES_LISTED);
         Command::AdvanceSweep(command::AdvanceSweep { kind, since, through, done, short, owed })
     }

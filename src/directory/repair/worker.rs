@@ -1,4 +1,4 @@
-//! One file: what may be good is verified, what is missing is copied, and the record is changed.
+//! Repairs one extent: verifies reusable copies, creates the missing ones, and updates the record.
 
 use std::time::Duration;
 
@@ -18,26 +18,25 @@ use ringmaster_domain::terms::{NewHome, Receipt, Slot};
 use ringmaster_domain::{Command, CopyAt, CopyId, Proposal, ServerId, command};
 use ringmaster_protocol::batch::{BatchedCopy, small_copy_bytes};
 
-/// A copying or a verification has so long, whatever the size…
+/// The part of the timeout of a copy or verification that does not depend on size.
 const BASE: Duration = Duration::from_secs(20);
-/// …and a second more for each of so many bytes.
+/// The bounds of the rate, in bytes per second, from which the size-dependent part of the timeout is computed.
 const SLOWEST_BYTES_PER_SECOND: u64 = 4 * 1024 * 1024;
 const SLOWEST_PACE: u64 = 64 * 1024;
-/// A receipt that is older than this is shown again before the commit: it may have to wait there, too.
+/// Older receipts are renewed before the commit, which may itself be delayed.
 const FRESH: Duration = Duration::from_secs(60);
-/// For so long after its return a server is waited for that does not verify its copies yet.
+/// How long after a server's return the repair waits for it to become able to verify copies.
 const SETTLING_MS: u64 = 60_000;
 
-/// What came of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Repaired {
-    /// The record has other copies now, or needs none.
+    /// The extent has its new copies, or needs none.
     Done,
-    /// Some of it could be done, or nothing: the next round will see.
+    /// The repair failed or was partial; the next round retries.
     Not,
 }
 
-/// What every worker has.
+/// Repairs one extent, using components that all workers share.
 #[derive(Clone)]
 pub(super) struct Worker {
     pub(super) node: App,
@@ -46,22 +45,22 @@ pub(super) struct Worker {
     pub(super) committer: Committer,
 }
 
-/// What was found and made so far.
+/// The copies verified and created so far in one repair.
 #[derive(Default)]
 struct Found {
-    /// Receipts that the record may name.
+    /// Receipts of good copies that the record may reference.
     receipts: Vec<Receipt>,
-    /// Copies that were made here, and are nobody's until the record names them.
+    /// Copies created by this repair, which are unreferenced until the commit.
     made: Vec<CopyAt>,
-    /// Servers where the named copy turned out to be bad or gone: a copy can be made in its place.
+    /// Servers whose recorded copy is damaged or missing, and can be replaced in place.
     bad: Vec<ServerId>,
-    /// Those of them whose copy fails its checksums, and may still have good chunks.
+    /// The servers in `bad` whose copy fails its checksums, but may still have good chunks.
     damaged: Vec<ServerId>,
-    /// Copies that pass their checksums and are not the blob. Their servers do not know that they are to give way.
+    /// Copies that pass their own checksums but do not match the blob. Their servers replace them only when told to.
     wrong: Vec<CopyId>,
     /// Servers whose copies were read in full and matched the digest while a new copy was made.
     read: Vec<ServerId>,
-    /// A server that has just come back could not say yet what it holds.
+    /// A server that has just returned could not verify its copy yet.
     unsettled: bool,
 }
 
@@ -78,7 +77,7 @@ impl Worker {
 
     async fn mend(&self, candidate: &OwedExtent) -> anyhow::Result<Repaired> {
         let Some((scene, mend)) = self.looker.needs(candidate.clone()).await? else {
-            // Nothing can be done for it now, which need not mean that nothing is owed to it.
+            // Nothing can be done now, but the extent may still need repair.
             return Ok(if candidate.goal.is_some() { Repaired::Done } else { Repaired::Not });
         };
 
@@ -120,7 +119,7 @@ impl Worker {
         }
     }
 
-    /// Has the servers that came back look at what they still hold.
+    /// Verifies the copies on servers that have returned.
     async fn verify(&self, scene: &ClusterView, mend: &ExtentRepair, found: &mut Found) {
         for (server_id, copy_id) in &mend.verify {
             let Some(at) = scene.servers.get(server_id).map(address) else { continue };
@@ -192,8 +191,8 @@ impl Worker {
                 match self.copy_one(mend, to, from.clone(), &[]).await {
                     Ok(copy) => {
                         RarePath::DamagedCopiesMerged.reached();
-                        // It is not listed in `made`, which is condemned if the commit fails: it is the only good copy, and
-                        // the next round adopts it.
+                        // The copy is not listed in `created`, which is condemned if the commit fails: it is the only
+                        // good copy, and the next round adopts it.
                         found.receipts.push(self.receipt(&copy));
                         found.bad.retain(|id| *id != copy.server_id);
                         return;
@@ -204,7 +203,7 @@ impl Worker {
         }
     }
 
-    /// Makes the copies that are still missing. Whether all were made.
+    /// Creates the missing copies. Returns whether all were created.
     async fn copy(&self, scene: &ClusterView, mend: &ExtentRepair, found: &mut Found) -> anyhow::Result<bool> {
         let mut missing = mend.still_missing(scene, &found.receipts);
         let in_place = found.bad.iter().copied().filter(|id| scene.can_replace(*id));
@@ -237,7 +236,7 @@ impl Worker {
                         if blamed(&error) != source {
                             break;
                         }
-                        // The fault is the source's: another one may do.
+                        // The source failed, so try another.
                         sources.retain(|id| *id != source);
                         self.report(mend, source, &error).await?;
                     }
@@ -260,7 +259,7 @@ impl Worker {
         source: ServerAddress,
         wrong: &[CopyId],
     ) -> Result<StoredCopy, BlobError> {
-        // A bad copy, or one that is to be deleted, gives way to an order alone.
+        // Only an individual copy request can replace a damaged or garbage copy; a batch cannot.
         let is_free = mend.listed_at(to.server_id).is_empty() && mend.copy_at(to.server_id).is_none();
         let is_batched = is_free && (1..=small_copy_bytes()).contains(&mend.size);
         let mut servers = vec![to.server_id, source.server_id];
@@ -288,8 +287,8 @@ impl Worker {
             && mend.copy_at(to.server_id).is_none()
             && let Ok(there) = self.node.blobs.head(to, mend.blob_id).await
         {
-            // A copy that no record names: of an upload that lost this server, or of an earlier attempt whose commit was lost.
-            // It is not taken over, since whoever made it may yet delete it under its id.
+            // The server has an unreferenced copy from a failed upload or an uncommitted repair. Replace it instead of
+            // adopting it, because its creator may still delete it by id.
             order.replaces.push(there.copy_id);
             copied = in_time(to.server_id, mend.size, &place, self.blobs(mend).copy(to, order)).await;
         }
@@ -299,8 +298,8 @@ impl Worker {
         copied
     }
 
-    /// Small copies go through this node, where those for one server go together: an order for each would cost several times as
-    /// much as its bytes.
+    /// Relays a small copy through this node, which batches the copies per server. An individual copy request would
+    /// cost several times as much as the data.
     async fn carry(
         &self,
         mend: &ExtentRepair,
@@ -316,7 +315,8 @@ impl Worker {
         }
         let put = self.blobs(mend).put_small(to, BatchedCopy { blob_id, copy_id, bytes: bytes.freeze() });
         let copy = in_time(to.server_id, size, place, put).await?;
-        // Of what reached its disk. It is nobody's copy, and goes with the next inventory.
+        // The digest is that of the stored bytes. A mismatching copy stays unreferenced, and the next inventory finds
+        // it.
         if copy.sha256 == sha256 { Ok(copy) } else { Err(BlobError::Corrupt { server_id: to.server_id }) }
     }
 
@@ -331,7 +331,7 @@ impl Worker {
         in_time(at.server_id, mend.size, place, call).await
     }
 
-    /// Has the servers show again what was shown long ago; what they do not hold any more is not named.
+    /// Renews the receipts, and drops those whose copy the server does not confirm.
     async fn renew(&self, scene: &ClusterView, mend: &ExtentRepair, found: &mut Found) {
         let mut renewed = Vec::with_capacity(found.receipts.len());
         for receipt in &found.receipts {
@@ -345,7 +345,7 @@ impl Worker {
         found.receipts = renewed;
     }
 
-    /// Whichever copy the server has, if it is the blob and not to be deleted.
+    /// Verifies whichever copy the server has, provided that it matches the blob and is not garbage.
     async fn adopt(&self, mend: &ExtentRepair, at: &ServerAddress, place: &Place) -> Result<StoredCopy, BlobError> {
         let copy = self.node.blobs.head(at, mend.blob_id).await?;
         let listed = mend.listed_at(at.server_id).contains(&copy.copy_id);
@@ -355,7 +355,7 @@ impl Worker {
         self.verify_one(mend, at, copy.copy_id, place).await
     }
 
-    /// Stamped when the copy is there: from then on its age counts.
+    /// A receipt for the copy, stamped with the current cluster time.
     fn receipt(&self, copy: &StoredCopy) -> Receipt {
         Receipt {
             server_id: copy.server_id,
@@ -371,7 +371,7 @@ impl Worker {
         tracing::info!(extent = %mend.at, blob_id = %mend.blob_id, %error, "the extent could not be {what}");
     }
 
-    /// A source that turned out to be bad stops counting.
+    /// Reports the source's copy if `error` shows that it is damaged or missing.
     async fn report(&self, mend: &ExtentRepair, source: ServerId, error: &BlobError) -> anyhow::Result<()> {
         let bad = matches!(error, BlobError::Missing { .. } | BlobError::Corrupt { .. });
         let Some(copy_id) = mend.copy_at(source).filter(|_| bad) else { return Ok(()) };
@@ -380,7 +380,7 @@ impl Worker {
         Ok(())
     }
 
-    /// What was made for nothing goes the way of all copies that nobody names.
+    /// Marks copies that were created but not committed as garbage.
     async fn condemn(&self, made: Vec<CopyAt>) -> anyhow::Result<()> {
         if made.is_empty() {
             return Ok(());
@@ -400,7 +400,7 @@ const fn urgency(mend: &ExtentRepair) -> Urgency {
     Urgency { is_move: mend.is_move(), counted: mend.counted, size: mend.size }
 }
 
-/// A copying or a verification, for as long as it may take at half of the pace that it was given.
+/// Runs a copy or verification with a timeout that allows for half of the permit's rate.
 async fn in_time<T>(
     server_id: ServerId,
     size: u64,
@@ -414,7 +414,7 @@ async fn in_time<T>(
     })
 }
 
-/// Whose fault it is.
+/// The server that caused the error; id 0 if there is none.
 fn blamed(error: &BlobError) -> ServerId {
     match error {
         BlobError::Unreachable { server_id, .. }
@@ -427,7 +427,7 @@ fn blamed(error: &BlobError) -> ServerId {
     }
 }
 
-/// The copy that a slot names anew.
+/// The copy that a slot adds to the record, if any.
 fn made_at(slot: &Slot) -> Option<(ServerId, CopyId)> {
     match slot {
         Slot::Made(receipt) => Some((receipt.server_id, receipt.copy_id)),

@@ -1,5 +1,4 @@
-//! The head of the audit goes into the leader's log each hour: whoever keeps logs elsewhere can tell from it whether the
-//! audit was changed.
+//! The leader logs the head hash of the audit log every hour, so that externally stored logs can reveal tampering.
 
 use std::time::Duration;
 
@@ -16,7 +15,7 @@ pub(crate) async fn run(node: App) {
     let mut told: Option<Instant> = None;
     while !node.is_stopping() {
         let status = node.handle().status();
-        // A new leader says at once where it has begun.
+        // A new leader logs the head immediately.
         told = told.filter(|_| status.leader == Some(status.node_id));
         if status.leader == Some(status.node_id) && told.is_none_or(|told| told.elapsed() >= EACH) {
             match node.handle().read_local(|store| query::audit_head(store)).await {

@@ -1,4 +1,4 @@
-//! What a running node reads again when it is told to, as by SIGHUP.
+//! Reloads a running node's secret and certificate files on demand, as on SIGHUP.
 
 use std::fmt;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use super::secrets::Secrets;
 use super::users_certificate;
 use ringmaster_platform::task;
 
-/// Has a node read its cluster secret and its certificate for users again. It looks at both by itself, each second.
+/// Triggers a reload of the cluster secret and the user-facing certificate. The node also polls both every second.
 #[derive(Clone)]
 pub struct Reload {
     pub(crate) secrets: Arc<Secrets>,
@@ -21,10 +21,10 @@ impl fmt::Debug for Reload {
 }
 
 impl Reload {
-    /// Waits until they are read. What came of it stands in the log.
+    /// Reloads both and waits for completion. The results are logged.
     pub async fn now(&self) {
         let secrets = self.secrets.clone();
-        // It fails where the node is ending.
+        // This fails only during shutdown.
         let _ = task::spawn_blocking(move || secrets.read_again()).await;
         if let Some(certificate) = &self.certificate {
             certificate.now().await;

@@ -1,4 +1,4 @@
-//! What a new cluster tells its operator: the setup code, by which the first account is made.
+//! Logs the setup code with which the operator of a new cluster creates the first account.
 
 use std::time::Duration;
 

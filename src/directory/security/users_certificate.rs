@@ -1,8 +1,8 @@
-//! The certificate that a node shows users, exchanged while it serves.
+//! The user-facing TLS certificate, which is reloaded while the node runs.
 //!
-//! The files are looked at every second, and read again when they have changed and stayed so for a second: who renews a
-//! certificate writes two files, one after the other. [`Reload`] has them read at once. A pair that cannot be used, or that has
-//! run out already, changes nothing but the log and a metric. Connections that are there go on with what they began with.
+//! The files are polled every second, and reloaded once a change has been stable for a second, because a renewal writes
+//! two files in sequence. [`CertificateReloadHandle`] reloads them at once. An unusable or expired pair is only
+//! reported in the log and a metric. Existing connections are unaffected.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
@@ -24,7 +24,7 @@ use ringmaster_trust::Pair;
 const LOOK: Duration = Duration::from_secs(1);
 const DAY_MS: i64 = 24 * 3600 * 1000;
 
-/// What can be told of a file without reading it. It is another one when any of it is.
+/// File metadata that reveals a change without reading the file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Trace {
     inode: u64,
@@ -32,22 +32,22 @@ struct Trace {
     changed: (i64, i64),
 }
 
-/// The certificate of a node. The looking ends when this is dropped.
+/// A node's user-facing certificate. Dropping it stops watching the files.
 pub(crate) struct UsersCertificate {
     kept: Arc<Kept>,
     reload: Reload,
     looking: JoinHandle<()>,
 }
 
-/// Has the files of a node's certificate read at once.
+/// Triggers an immediate reload of the certificate files.
 #[derive(Clone, Debug)]
 pub(crate) struct Reload(mpsc::Sender<oneshot::Sender<()>>);
 
 impl Reload {
-    /// Waits until they are read. What came of it stands in the log.
+    /// Reloads the files and waits for completion. The result is logged.
     pub(crate) async fn now(&self) {
         let (done, read) = oneshot::channel();
-        // A node that stops reads them no more.
+        // Sending fails if the node is stopping.
         if self.0.send(done).await.is_ok() {
             let _ = read.await;
         }
@@ -59,14 +59,14 @@ struct Kept {
     key: PathBuf,
     clock: SharedClock,
     shown: RwLock<Pair>,
-    /// The files hold what cannot be used.
+    /// Whether the last reload failed.
     refused: AtomicBool,
     exchanged: Counter,
 }
 
 impl UsersCertificate {
     /// # Errors
-    /// When the files hold no pair that can be used: with what to do.
+    /// When the files do not contain a usable certificate and key.
     pub(crate) fn start(
         certificate: PathBuf,
         key: PathBuf,
@@ -103,7 +103,7 @@ impl UsersCertificate {
         self.reload.clone()
     }
 
-    /// Each handshake shows what is kept by then.
+    /// Supplies the current certificate to each TLS handshake.
     pub(crate) fn handshake(&self) -> Handshake {
         let kept = Arc::clone(&self.kept);
         Arc::new(move || Arc::clone(&kept.shown().config))
@@ -135,14 +135,14 @@ async fn look(kept: Arc<Kept>, mut read: Option<[Trace; 2]>, mut asks: mpsc::Rec
             }
         }
         if let Some(asked) = asked {
-            // Nobody may be left to hear it.
+            // The requester may have stopped waiting.
             let _ = asked.send(());
         }
     }
 }
 
 impl Kept {
-    /// Nothing where one is not there.
+    /// `None` if either file is missing.
     fn traces(certificate: &PathBuf, key: &PathBuf) -> Option<[Trace; 2]> {
         let trace = |path: &PathBuf| {
             let found = std::fs::metadata(path).ok()?;

@@ -1,5 +1,5 @@
-//! Requests that have begun and are not whole. All of them together hold no more than a budget of bytes, however many
-//! there are: each piece is paid for when it comes, whatever was announced, and what finds no room is refused.
+//! Bounds the total memory of partially received requests. Each chunk is charged when it arrives, regardless of the
+//! declared length, and is rejected if it exceeds the budget.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use crate::error::{ApiError, ApiResult};
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Counter, Metrics};
 
-/// The budget of a process. A clone is the same one.
+/// The budget of one process. Clones share it.
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Inner>);
 
@@ -38,7 +38,7 @@ impl Budget {
     }
 }
 
-/// What has come of one request.
+/// The bytes received so far for one request.
 #[derive(Debug)]
 pub struct Unfinished {
     budget: Budget,
@@ -51,7 +51,7 @@ impl Unfinished {
     }
 
     /// # Errors
-    /// When there is no room for it.
+    /// When the chunk would exceed the budget.
     pub fn add(&mut self, piece: &[u8]) -> ApiResult<()> {
         let (inner, more) = (&self.budget.0, piece.len() as u64);
         if inner.held.fetch_add(more, Ordering::Relaxed) + more > inner.most {

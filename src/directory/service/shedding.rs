@@ -1,9 +1,8 @@
-//! What is refused early, so that the rest keeps its pace.
+//! Load shedding: rejects excess requests early, so that admitted ones stay fast.
 //!
-//! Requests are told apart by what they ask of the node, and of each class only so many are in hand at once. What comes
-//! beyond that is answered at once with 503 and `Retry-After`, before anything of it is read. In a queue it would wait for
-//! its deadline, and hold up what comes behind it; and no class can take the places of another: whatever users do, the
-//! cluster's own calls and an operator's are heard. Nor can one user take all places of a class.
+//! Requests are classified by cost, and each class has its own limit on requests in flight. An excess request gets 503
+//! and `Retry-After` before its body is read; in a queue it would time out and delay others. Calls of members and
+//! operators are never shed, and no user can take all slots of a class.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,10 +14,10 @@ use ringmaster_domain::{AccessKey, UserId};
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Gauge, Metrics};
 
-/// What a call asks of the node.
+/// The kind of work that a request causes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// Calls of the cluster's members, of operators and of who watches over it: never refused here.
+    /// Calls of members, operators and monitoring, which are never shed.
     Cluster,
     /// A few rows, or the beginning of a file.
     Reads,
@@ -26,12 +25,12 @@ pub enum Class {
     Writes,
     /// A file's bytes, and a commit.
     Uploads,
-    /// A file's bytes on their way out, until the last one is taken: each has some memory here and at a file server,
-    /// however slowly it is read.
+    /// A response body, until its last byte is read. It holds memory here and at a file server, however slow the client
+    /// is.
     Downloads,
     /// Thousands of rows.
     Listings,
-    /// A password.
+    /// A password hash.
     Logins,
 }
 
@@ -39,9 +38,9 @@ impl Class {
     const LIMITED: [Self; 6] =
         [Self::Reads, Self::Writes, Self::Uploads, Self::Downloads, Self::Listings, Self::Logins];
 
-    /// Of the places that are free, one in so many is a user's who has as many already.
+    /// A user's requests in flight are limited to the free slots divided by this.
     const fn left_to_others(self) -> u64 {
-        // Each takes some mebibyte here for as long as it is not read.
+        // Each download holds about a mebibyte here while its client is not reading.
         if matches!(self, Self::Downloads) { 3 } else { 1 }
     }
 
@@ -75,7 +74,7 @@ struct Of {
     class: &'static str,
 }
 
-/// What a node has in hand, by class.
+/// Counts and limits a node's requests in flight, by class.
 pub struct Shedding {
     classes: Vec<(Class, Arc<Limit>)>,
     /// The number of uploads in progress, for each upload link that has any.
@@ -111,14 +110,14 @@ struct Limit {
 #[derive(Default)]
 struct Now {
     all: u64,
-    /// Of those whose user is known.
+    /// Requests in flight per user, where the user is known.
     users: HashMap<UserId, u64>,
 }
 
-/// One request in hand.
+/// Holds a request's slot until it is dropped.
 pub struct InFlightRequest(Arc<Place>);
 
-/// Where it is said whose a request in hand is, by whoever finds out.
+/// Assigns a request's slot to its user after authentication.
 #[derive(Clone)]
 pub struct Claim(Arc<Place>);
 
@@ -131,9 +130,9 @@ struct Place {
 enum Whose {
     Unknown,
     User(UserId),
-    /// Its user had as many as one may. He may have fewer when it is asked again.
+    /// The user was at the per-user limit. A later assignment may succeed.
     Refused,
-    /// It has been answered.
+    /// The request has finished.
     Nobody,
 }
 
@@ -142,8 +141,8 @@ impl Limit {
         self.now.lock()
     }
 
-    /// Counts one more of a user, who may have as many in hand as are left free, or a part of that: one alone has half or less,
-    /// and whoever comes finds a place, however many have taken what they may.
+    /// Counts a request for `user`, who may hold at most as many slots as remain free, or a fraction of that. One user
+    /// thus gets at most half, and slots remain for others.
     fn add(&self, now: &mut Now, user: UserId, free: u64) -> Result<(), ApiError> {
         let own = now.users.entry(user).or_default();
         if *own >= free.div_ceil(self.class.left_to_others()) {
@@ -190,10 +189,10 @@ impl Place {
 }
 
 impl Claim {
-    /// Says whose the request is. The first word counts.
+    /// Counts the request against `user`. Only the first successful call has an effect.
     ///
     /// # Errors
-    /// When this user has as many in hand as one may.
+    /// When the user is at the per-user limit.
     pub(crate) fn is_of(&self, user: UserId) -> Result<(), ApiError> {
         let mut whose = self.0.whose();
         let is_first = match *whose {
@@ -203,7 +202,7 @@ impl Claim {
         };
         let limit = &self.0.limit;
         let mut now = limit.now();
-        // It has its own place already.
+        // The request's own slot is already in the total, but counts as free here.
         let free = (limit.most + 1).saturating_sub(now.all);
         let added = limit.add(&mut now, user, free);
         if added.is_err() && is_first {
@@ -268,11 +267,11 @@ impl Shedding {
         Ok(LinkUploadSlot { counts: &self.link_uploads, link })
     }
 
-    /// A place for one more. What is not limited needs none. Where half of the places are taken `user` finds out whose the
-    /// request is before it gets one, so that who floods the node with them holds none even for as long as that takes.
+    /// Acquires a slot; `None` for an unlimited class. If half of the slots are taken, `user` is awaited first, so that
+    /// a flooding user holds no slots even during authentication.
     ///
     /// # Errors
-    /// When there is no place, or none for this user.
+    /// When the class or the user is at its limit.
     pub async fn begin(
         &self,
         class: Class,
@@ -284,10 +283,10 @@ impl Shedding {
         limit.begin(user).map(Some)
     }
 
-    /// The same where it is known whose the request is.
+    /// Like `begin`, when the user is already known.
     ///
     /// # Errors
-    /// When there is no place, or none for this user.
+    /// When the class or the user is at its limit.
     pub(crate) fn begin_for(&self, class: Class, user: UserId) -> Result<Option<InFlightRequest>, ApiError> {
         self.limit(class).map(|limit| limit.begin(Some(user))).transpose()
     }
@@ -328,12 +327,12 @@ mod tests {
     async fn whoever_takes_all_that_he_may_leaves_places_to_others() {
         let shedding = shedding(64);
         let mut held = Vec::new();
-        // As many as each can get, one user after the other: half of what is left, about.
+        // Each user in turn takes as many slots as possible, about half of the remainder.
         for (user, may) in [(1, 32), (2, 16), (3, 8), (4, 4), (5, 2)] {
             let mut own = 0;
             while let Ok(in_hand) = shedding.begin(Class::Reads, ready(Some(UserId(user)))).await {
                 let in_hand = in_hand.expect("reads are limited");
-                // Found out before or after, it is the same.
+                // The limit is the same whether the user is identified before or after admission.
                 if in_hand.claim().is_of(UserId(user)).is_err() {
                     break;
                 }

@@ -1,4 +1,5 @@
-//! Bytes that are known from a seed and an offset, so that a test need not hold what it checks; and dice with a seed.
+//! Bytes that are generated from a seed and an offset, so that a test need not store them, and a seeded random number
+//! generator.
 
 use std::convert::Infallible;
 
@@ -9,7 +10,7 @@ use sha2::Digest;
 use ringmaster_domain::Sha256;
 use ringmaster_testkit::random::{mix, noise_range};
 
-/// Dice. `RINGMASTER_TEST_SEED` sets the seed, so that a failure can be played again.
+/// `RINGMASTER_TEST_SEED` sets the seed, so that a failure can be reproduced.
 pub(crate) struct Dice(u64);
 
 impl Dice {
@@ -56,7 +57,7 @@ impl Content {
         Sha256(hash.finalize().into())
     }
 
-    /// The whole in frames of `frame` bytes.
+    /// The whole content in frames of `frame` bytes.
     pub(crate) fn body(self, frame: u64) -> impl Stream<Item = Result<Bytes, Infallible>> + Send + Unpin + 'static {
         self.part(self.size, frame)
     }

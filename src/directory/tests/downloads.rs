@@ -1,4 +1,4 @@
-//! Blobs from whichever file server can give them.
+//! Downloads of blobs from any file server that has a copy.
 
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
@@ -28,7 +28,7 @@ async fn stored(servers: &Servers, content: Content, which: impl IntoIterator<It
     upload(&servers.blobs, wanted, content.body(1 << 20)).await.expect("all servers are well")
 }
 
-/// What failed on the way.
+/// The sources that failed during a download.
 #[derive(Clone, Default)]
 struct Failures(Arc<Mutex<Vec<SourceFailed>>>);
 
@@ -55,7 +55,7 @@ async fn open(
     (opened, failures)
 }
 
-/// Reads to the end; every byte is the right one. Gives how far it came, and the error at the end if there was one.
+/// Reads to the end and verifies every byte. Returns the offset reached, and the final error if there was one.
 async fn read(content: Content, start: u64, mut body: Download) -> (u64, Option<DownloadError>) {
     let mut at = start;
     while let Some(chunk) = body.next().await {
@@ -103,7 +103,7 @@ async fn a_file_of_no_bytes_is_read_from_nobody() {
     assert_eq!(read(content, 0, body.expect("nothing is asked for")).await, (0, None));
 }
 
-/// Each source breaks its connections after so many bytes, and is then gone.
+/// Each source drops its connections after some number of bytes, and then stays unreachable.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_source_that_breaks_off_is_followed_by_the_next() {
     let servers = Servers::start(3).await;
@@ -161,7 +161,7 @@ async fn a_source_that_stalls_is_followed_by_the_next() {
     let servers = Servers::start(2).await;
     let content = Content { seed: 3, size: 16 << 20 };
     let blob = stored(&servers, content, [0, 1]).await;
-    // In the handshake, which has the time of a connection, and in the middle of the bytes.
+    // The source stalls in the handshake, where the connect timeout applies, or within the body.
     for (limit, patience) in [(10, 1), (2 << 20, 3)] {
         let proxy = Proxy::start_with_limit(&blob.servers[0].url, limit, Mode::Hold).await;
         let sources = [ServerAddress { url: proxy.url.clone(), ..blob.servers[0].clone() }, blob.servers[1].clone()];
@@ -174,7 +174,7 @@ async fn a_source_that_stalls_is_followed_by_the_next() {
     }
 }
 
-/// A consumer that pauses is no stall of the server.
+/// A consumer's pause does not count as a stall of the server.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_consumer_costs_no_source() {
     let servers = Servers::start(1).await;

@@ -1,5 +1,5 @@
-//! The data path against real file servers: bodies to several at once, and blobs from whichever can give them, while
-//! servers die, stall and break off.
+//! Tests of the data path against real file servers: uploads to several at once, and downloads from any that has a
+//! copy, while servers die, stall and drop connections.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "these tests never run in the simulator")]
 #![allow(clippy::print_stderr, reason = "seeds must be seen")]
 

@@ -1,4 +1,4 @@
-//! A large body in a bounded space. In a process of its own, whose memory is measured.
+//! Checks that a large body takes bounded memory. The test has a process of its own, whose memory is measured.
 #![allow(clippy::disallowed_types, reason = "this test never runs in the simulator")]
 #![allow(clippy::print_stderr, reason = "measurements and seeds must be seen")]
 
@@ -22,7 +22,7 @@ const SIZE: u64 = 256 << 20;
 /// Three file servers and their clients are in this process, too. Measured: 12 MiB.
 const ALLOWED: u64 = 96 << 20;
 
-/// The most memory that the process ever had, in bytes.
+/// The peak resident memory of the process, in bytes.
 fn peak() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").expect("this is Linux");
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("the kernel counts it");
@@ -40,7 +40,7 @@ async fn a_large_body_takes_little_memory() {
         expected_sha256: None,
         whole: None,
     };
-    // Whatever is allocated once should be there before it counts.
+    // Warm up, so that one-time allocations happen before the measurement.
     let warm = Content { seed: 1, size: 8 << 20 };
     upload(&servers.blobs, order(warm.size), warm.body(1 << 20)).await.expect("all servers are well");
 

@@ -1,4 +1,4 @@
-//! A TCP proxy in front of a file server that can stop forwarding, or break connections after so many bytes.
+//! A TCP proxy in front of a file server that can stop forwarding, or drop connections after a given number of bytes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,13 +10,12 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// What the proxy does with bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
     Forward,
     /// Connections stay open, and nothing goes through.
     Hold,
-    /// Every connection is closed, and every new one.
+    /// Existing and new connections are closed.
     Cut,
 }
 
@@ -27,7 +26,7 @@ pub(crate) struct Proxy {
     _tasks: JoinSet<()>,
 }
 
-/// Bytes forwarded in both directions, and after how many the proxy goes over to another mode.
+/// Counts the bytes forwarded in both directions, and switches the mode at `limit`.
 struct Meter {
     forwarded: AtomicU64,
     limit: AtomicU64,
@@ -40,7 +39,7 @@ impl Proxy {
         Self::start_with_limit(server_url, u64::MAX, Mode::Forward).await
     }
 
-    /// Goes over to `at_limit` by itself once `limit` bytes went through.
+    /// Starts a proxy that switches to `at_limit` after forwarding `limit` bytes.
     pub(crate) async fn start_with_limit(server_url: &str, limit: u64, at_limit: Mode) -> Self {
         let target: SocketAddr = server_url
             .strip_prefix("https://")
@@ -113,7 +112,7 @@ async fn forward(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut mode: watc
         }
         if allowed < length {
             meter.then.send_replace(meter.at_limit);
-            // What was read beyond the limit is lost, so this connection is of no use any more, even if held.
+            // The bytes read beyond the limit are lost, so this connection cannot resume, even after `Hold`.
             std::future::pending::<()>().await;
         }
     }

@@ -33,14 +33,14 @@ use ringmaster_harness::tls;
 
 const CLUSTER: ClusterId = ClusterId(0xc1);
 const EPOCH: Epoch = Epoch(1);
-/// For what must happen, but nobody says when.
+/// The time limit for events that must happen eventually.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 fn secret() -> ClusterSecret {
     ClusterSecret::from_bytes([9; 32])
 }
 
-/// Admits whoever asks. A directory node does it with a majority behind it; nothing here is about that.
+/// Admits every file server. A real directory needs a quorum for that, which these tests do not cover.
 #[derive(Clone, Default)]
 struct Gate(Arc<Mutex<BTreeMap<ServerUuid, ServerEntry>>>);
 
@@ -200,7 +200,7 @@ impl Servers {
 }
 
 impl Server {
-    /// Like `kill -9`: no goodbye, and everything that was under way ends where it is. It answers nothing once this returns.
+    /// Like `kill -9`: all work stops abruptly. The server responds to nothing once this returns.
     pub(crate) fn kill(&mut self) {
         if let Some((runtime, server)) = self.running.take() {
             drop(server);

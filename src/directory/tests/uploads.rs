@@ -1,4 +1,4 @@
-//! Bodies to several file servers at once.
+//! Uploads to several file servers at once.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,8 @@ fn order(blob_id: BlobId, targets: Vec<(ServerAddress, CopyId)>, length: Option<
     Upload { blob_id, targets, length, max_bytes: 1 << 40, expected_sha256: None, whole: None }
 }
 
-/// The copies are on the disks, whole, in the order of the targets, and say so themselves.
+/// Checks the size and digest, that the receipts are in the order of the servers, and that each disk has the complete
+/// bytes.
 async fn check(servers: &Servers, content: Content, uploaded: &Uploaded) {
     assert_eq!((uploaded.size, uploaded.sha256), (content.size, content.sha256()));
     for (copy, at) in uploaded.copies.iter().zip(&uploaded.servers) {
@@ -169,7 +170,7 @@ async fn servers_that_die_are_dropped_and_replaced() {
         for _ in &killed {
             servers.add().await;
         }
-        // Four that live are always the last ones.
+        // Keep only the live servers.
         servers.servers.retain(|server| !killed.contains(&server.address.server_id));
     }
     eprintln!("whole {whole}, with losses {lost}, none left {none}");
@@ -193,7 +194,8 @@ async fn a_server_that_stops_taking_bytes_is_dropped() {
     check(&servers, content, &uploaded).await;
 }
 
-/// Both stall together, as they do when their disks are one, and recover after five seconds: one of them is kept.
+/// Both servers stall together, as they do when they share a disk, and recover after five seconds. The upload keeps one
+/// of them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_last_server_is_given_more_time() {
     let servers = Servers::start(2).await;
@@ -224,7 +226,7 @@ async fn the_last_server_is_given_more_time() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_owes_its_receipt_is_dropped() {
     let servers = Servers::start(2).await;
-    // Less than what the sockets take up, so that only the receipt is missing.
+    // The body fits into the socket buffers, so that only the receipt is missing.
     let content = Content { seed: 7, size: 100_000 };
     let proxy = Proxy::start_with_limit(&servers.servers[0].address.url, 60_000, Mode::Hold).await;
     let mut targets = servers.targets([0, 1]);

@@ -1,11 +1,10 @@
-//! The reads that run, so that room which is wanted can be had before `garbage.linger` is over.
+//! Tracks running reads, so that urgently needed space can be freed before `garbage.linger` ends.
 //!
-//! A deleted file's bytes stay for `garbage.linger`, because a read that began before the deletion may have to open them
-//! again: when a connection breaks, or after a long pause of its client. Where a file server is full that wait is cut
-//! short, as far as no read needs it: each node knows from which state of the directory the oldest of its running reads
-//! is, the leader asks all of them, and what was listed before that state is in no running read. The state is known by
-//! its cluster time, which is in the log, so no clock matters. That a node counted its reads by blobs was the other way;
-//! it would need a message for each copy, and one slow read of another file hinders nothing for longer than `linger`.
+//! Deleted data stays for `garbage.linger`, because a running read may have to reopen it after a broken connection or a
+//! long pause. When a file server is full, the leader asks every node for the cluster time of the state that its oldest
+//! read uses. No read needs garbage listed before that time. Cluster time is replicated, so clocks do not matter.
+//! Tracking reads per blob would need a message per copy, while an unrelated slow read delays erasure by at most
+//! `linger`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,18 +13,18 @@ use parking_lot::{Mutex, MutexGuard};
 
 use ringmaster_domain::ClusterTime;
 
-/// What was deleted a moment ago stays for so long in any case, in milliseconds: a read has looked its file up and is not
-/// counted yet, or looks it up at a node that lags. No call takes longer than this to begin.
+/// The minimum time that garbage stays. It covers reads that have looked up their file but are not registered yet, or
+/// that use a lagging node. No request takes longer to start.
 pub(crate) const LEAST_LINGER_MS: u64 = 10_000;
-/// The same while some node does not answer. Reads through it that run can go on in the connections which they have; only
-/// those that have to open their file again could miss it. Eyeballed: longer than most of them last.
+/// The minimum while a node does not respond. Its reads continue on their open connections, and fail only if they must
+/// reopen the file. An estimate that exceeds most reads.
 const SILENT_LINGER_MS: u64 = 120_000;
 
 /// The running reads of one node. A clone shares them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reads(Arc<Mutex<BTreeMap<ClusterTime, usize>>>);
 
-/// A read that runs until this is dropped.
+/// Keeps a read registered until it is dropped.
 #[derive(Debug)]
 pub(crate) struct RunningRead {
     reads: Reads,
@@ -39,7 +38,7 @@ impl Reads {
         RunningRead { reads: self.clone(), seen_at }
     }
 
-    /// From which state the oldest is.
+    /// The cluster time of the state that the oldest running read uses.
     pub(crate) fn oldest(&self) -> Option<ClusterTime> {
         self.lock().keys().next().copied()
     }
@@ -61,7 +60,8 @@ impl Drop for RunningRead {
     }
 }
 
-/// By the answers of all nodes; nothing is said by one that did not answer.
+/// The time before which no read needs garbage, given each node's oldest read. An outer `None` is a node that did not
+/// respond.
 pub(crate) fn unread_before(now: ClusterTime, answers: &[Option<Option<ClusterTime>>]) -> ClusterTime {
     let linger_ms = if answers.iter().all(Option::is_some) { LEAST_LINGER_MS } else { SILENT_LINGER_MS };
     let oldest = answers.iter().flatten().flatten().min().copied();

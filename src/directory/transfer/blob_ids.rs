@@ -1,17 +1,16 @@
-//! Ids for new blobs. Small ones that are written one after the other get ids that follow one another.
+//! Generates blob ids. Small blobs that are written consecutively get ascending ids, in *runs*.
 //!
 //! ```text
 //! small:  the run, random 54 bits | its place in the run 10 | random 64
 //! others: random 128
 //! ```
 //!
-//! Repairs and moves go through blobs in the order of their ids, and small blobs lie in packs in the order in which they came. With
-//! runs the two orders agree for megabytes at a stretch, so a disk reads on where it would seek for each copy. The same holds for the
-//! rows of the indexes. Ids in the order of time would do that too, but all would fall into one shard of a file server, and one
-//! range of its inventory.
+//! Repairs and moves process blobs in id order, while packs store small blobs in arrival order. Runs make the two
+//! orders agree for megabytes at a time, so disks read sequentially instead of seeking; index rows benefit likewise.
+//! Time-ordered ids would do the same, but would all fall into one file server shard and one inventory range.
 //!
-//! Runs begin short and grow. Rebalancing moves the first blobs by id, and takes them for a fair sample of all: with a few long
-//! runs a new server would get only small files, or all large ones.
+//! Runs start short and grow, because rebalancing treats the first blobs by id as a fair sample. With a few long runs,
+//! a new server would get only small files or only large ones.
 
 use parking_lot::Mutex;
 
@@ -20,11 +19,10 @@ use ringmaster_protocol::batch::MAX_COPY_BYTES;
 
 /// The most blobs in a run: about as many as one sum of an inventory covers.
 const RUN: u64 = 1 << 10;
-/// A run has one blob for so many that came before it, so there are at least so many runs. That costs a repair some 500 seeks for
-/// each start of a node.
+/// A run's length is the number of ids issued so far divided by this, which ensures at least this many runs. It costs a
+/// repair about 500 seeks per node start.
 const LEAST_RUNS: u64 = 64;
 
-/// Gives out the ids of one node.
 #[derive(Debug, Default)]
 pub(crate) struct BlobIds(Mutex<Runs>);
 
@@ -38,7 +36,7 @@ struct Runs {
 }
 
 impl BlobIds {
-    /// The id of a blob that has `at_most` so many bytes, where that is known, made of fresh `random` bits.
+    /// Builds an id from fresh `random` bits. `max_size` bounds the blob's size in bytes, if known.
     pub(crate) fn next(&self, at_most: Option<u64>, random: u128) -> BlobId {
         if at_most.is_none_or(|bytes| bytes > MAX_COPY_BYTES) {
             return BlobId(random);

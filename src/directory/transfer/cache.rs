@@ -1,7 +1,7 @@
-//! Small files that are read again and again, in this node's memory.
+//! An in-memory cache of small, frequently read blobs.
 //!
-//! Who may read a file, and which bytes it has, is asked for at each read as ever; the bytes of a blob never change, so those
-//! that are here need no file server. What is read once drives out nothing that is read often.
+//! Every read still checks permission and looks up the file's blob. Blobs are immutable, so cached bytes need no file
+//! server. Blobs that are read once do not evict frequently read ones.
 
 use bytes::Bytes;
 use quick_cache::Weighter;
@@ -11,12 +11,10 @@ use crate::hooks::{RarePath, tuned_count};
 use ringmaster_domain::BlobId;
 use ringmaster_telemetry::{Counter, Metrics};
 
-/// The largest blob that is kept.
 const LARGEST: u64 = 64 * 1024;
-/// What a blob takes besides its bytes.
 const AROUND: u64 = 128;
 
-/// Whole blobs, within a bound in bytes.
+/// Caches complete blobs, up to a total size in bytes.
 #[derive(Debug)]
 pub(crate) struct BlobCache {
     blobs: Cache<BlobId, Bytes, Size>,
@@ -49,13 +47,12 @@ impl BlobCache {
         Some(bytes)
     }
 
-    /// Whether a blob of so many bytes is kept when it is read.
     pub(crate) const fn takes(size: u64) -> bool {
         size <= LARGEST
     }
 
     pub(crate) fn keep(&self, blob_id: BlobId, bytes: &Bytes) {
-        // A copy: these may be a part of something larger.
+        // Copy the bytes, because they may be a slice that keeps a larger buffer alive.
         self.blobs.insert(blob_id, Bytes::copy_from_slice(bytes));
     }
 }

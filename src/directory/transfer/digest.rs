@@ -15,13 +15,12 @@ use ringmaster_platform::crc::BlobCrc;
 use ringmaster_platform::hashing::{Hasher, Md5Hasher, update_together};
 use ringmaster_platform::task::{self, BlockingTask};
 
-/// The largest piece that is handed on, in bytes. The time that a file server is given to take one piece decides which
-/// rate is too slow, so it should be small; each costs a wake-up of a task per server, so it should not be tiny.
-/// Eyeballed: 128 KiB in 3 s is a rate at which no upload is of use.
+/// The largest piece that is forwarded. The timeout per piece sets the minimum rate, so pieces should be small; each
+/// wakes a task per server, so they should not be tiny. An estimate: no upload slower than 128 KiB in 3 s is useful.
 pub(crate) const PIECE: usize = 128 * 1024;
 
-/// Less than this is hashed where it is: about 20 µs, while handing it to another thread and back was measured at 75 µs
-/// on two busy cores. Nothing else on the same worker waits longer than that for it.
+/// Less than this is hashed on the calling task, blocking it for about 20 µs. A handoff to another thread and back was
+/// measured at 75 µs on two busy cores.
 pub(super) const INLINE: usize = 32 * 1024;
 /// The most bytes that wait to be hashed: 2 ms of work, which covers a late wake-up of the task that reads the body.
 pub(super) const WAITING: usize = 8 * PIECE;
@@ -37,7 +36,7 @@ pub(crate) struct Digest {
     shared: Arc<Shared>,
     /// The latest job.
     job: Option<BlockingTask<()>>,
-    /// Of the bytes as they entered the queue.
+    /// The CRC of the bytes as they entered the queue.
     crc: BlobCrc,
 }
 
@@ -50,17 +49,17 @@ struct Queue {
     pieces: VecDeque<Bytes>,
     bytes: usize,
     max_bytes: usize,
-    /// `None` while a job has them.
+    /// `None` while a job is running.
     hashes: Option<Box<Hashes>>,
 }
 
 struct Hashes {
-    /// `None` for the first extent of a file, whose digest is that of `whole`.
+    /// `None` for the first extent of a file, whose digest is that of `file_hash`.
     own: Option<Hasher>,
-    /// `None` if the body is no extent of a larger file.
+    /// `None` if the body is not an extent of a larger file.
     whole: Option<sha2::Sha256>,
     md5: Option<Md5Hasher>,
-    /// Of the bytes as they were hashed.
+    /// The CRC of the bytes as they were hashed.
     crc: BlobCrc,
 }
 
@@ -71,16 +70,16 @@ pub(crate) struct Hashed {
     pub(crate) crc: Option<u32>,
     /// The file's SHA-256 up to the end of this body, if that is an extent.
     pub(crate) whole: Option<HashState>,
-    /// The same for MD5, if it was asked for.
+    /// The file's MD5 state up to the end of this body, if requested.
     pub(crate) md5: Option<Md5Hasher>,
 }
 
-/// How far the hash of a whole has come, so that any node can go on with it.
+/// The serialized intermediate state of a file's SHA-256, from which any node can continue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HashState(pub Vec<u8>);
 
 impl HashState {
-    /// Of no bytes.
+    /// The state before the first byte.
     pub fn start() -> Self {
         Self::of(&sha2::Sha256::default())
     }
@@ -94,13 +93,13 @@ impl HashState {
         sha2::Sha256::deserialize(&state).ok()
     }
 
-    /// The digest of what was hashed; nothing where the state is none of ours.
+    /// The digest of the bytes hashed so far; `None` if the state is malformed.
     pub fn digest(&self) -> Option<Sha256> {
         self.hash().map(|hash| Sha256(hash.finalize().into()))
     }
 }
 
-/// The runtime is shutting down and took the hash with it.
+/// The hashing job was cancelled because the runtime is shutting down.
 #[derive(Debug)]
 pub(crate) struct Stopping;
 
@@ -109,7 +108,8 @@ impl Digest {
         Self::within(None, None).expect("there is no state to read")
     }
 
-    /// For the next extent of a file, whose hashes continue from `whole` and `md5`. `None` if `whole` is malformed.
+    /// For the next extent of a file, whose hashes continue from `file_hash` and `md5`. `None` if `file_hash` is
+    /// malformed.
     pub(crate) fn within(whole: Option<&HashState>, md5: Option<Md5Hasher>) -> Option<Self> {
         let own = whole.is_none_or(|state| *state != HashState::start()).then(Hasher::new);
         let whole = match whole {

@@ -1,14 +1,12 @@
-//! A blob's bytes from whichever file server can give them, as one stream.
+//! Streams a blob from its file servers, failing over between copies.
 //!
-//! The loop: take the next chunk from the source that is open; if there is none, or it fails, open the next source at
-//! the offset reached. What was handed on is never sent again, so the client sees nothing of a change of source. The
-//! first chunk is awaited before the answer, so that a file of which no copy can be read is still answered with an
-//! error; later, the stream ends with one, and the HTTP layer breaks the connection off: a short body is never a whole one.
+//! When a source fails, the next one is opened at the current offset, so the client does not notice. The first chunk is
+//! awaited before the response starts, so an unreadable file gets an error status. A later failure ends the stream with
+//! an error, and the HTTP layer aborts the connection, so a truncated body never looks complete.
 //!
-//! Nothing is read ahead of the consumer but what the sockets hold. A reader that pulls is the smallest bound there is,
-//! and a server's stall is then always a consumer's wait: the clock runs only while someone wants the chunk. The other
-//! side of it: a file server drops a connection that nobody reads for minutes. What breaks after such a pause is opened
-//! again where it was, and is held against nobody.
+//! There is no read-ahead beyond the socket buffers. This bounds memory, and the stall timer runs only while the
+//! consumer waits. File servers close connections that go unread for minutes, so a stream that fails after a long pause
+//! is reopened without blaming its server.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -22,41 +20,41 @@ use tokio::time::{Instant, sleep, timeout};
 use ringmaster_client::blobs::{BlobError, Blobs, Body, OpenCopy, ServerAddress};
 use ringmaster_domain::{BlobId, ServerId, Sha256};
 
-/// A source that gives nothing for so long, while the consumer waits, has failed.
+/// A source has failed if it sends nothing for this long while the consumer waits.
 const STALL: Duration = Duration::from_secs(3);
-/// Until the first bytes are there, all sources together have so long: the client waits for an answer.
+/// The time that all sources together have to deliver the first bytes, while the client waits for a response.
 const FIRST_BYTES: Duration = Duration::from_secs(8);
-/// The same where all sources are known to be down: a refused connection is told at once, and whoever waits has other things
-/// to do than to wait for a machine that is off. Eyeballed: far more than a file server on the same network needs.
+/// The first-byte timeout when all sources are known to be down, so that clients do not wait for a machine that is off.
+/// An estimate, far above the latency of a server on the same network.
 const LAST_RESORT: Duration = Duration::from_millis(400);
-/// A source whose next bytes were not asked for in so long may have dropped the connection, as it should.
+/// After the consumer has paused this long, the source may legitimately have closed the connection.
 const PAUSE: Duration = Duration::from_secs(30);
-/// Before a source is tried for the second time: a file server that is being restarted needs a moment.
+/// The delay before retrying a source, which may be restarting.
 const SECOND_TRY: Duration = Duration::from_millis(250);
-/// A source that gave so many bytes shows that the trouble before is over: sources that could not be reached then may be
-/// tried again. Otherwise a download of hours could not live through two restarts of each server.
+/// After this many bytes from one source, unreachable sources may be retried. Otherwise a download of hours could not
+/// survive two restarts of each server.
 const PROGRESS: u64 = 64 * 1024 * 1024;
 
-/// What is to be read.
+/// The blob to read.
 #[derive(Clone, Copy, Debug)]
 pub struct Blob {
     pub id: BlobId,
-    /// By the index; nothing where the caller checks the bytes itself. A copy with another digest is a damaged one. Its copy id
-    /// does not matter: a repair may just have put the same bytes in its place.
+    /// The digest in the index; `None` if the caller verifies the bytes. A copy with another digest is damaged. Copy
+    /// ids are not compared, because a repair may have replaced the copy with the same bytes.
     pub sha256: Option<Sha256>,
 }
 
-/// A source failed, and the download went on without it. Sent once for each failure.
+/// Reports one failure of a source during a download.
 #[derive(Debug)]
 pub struct SourceFailed {
     pub server_id: ServerId,
     pub error: BlobError,
 }
 
-/// Why the bytes cannot be had.
+/// Why a blob cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DownloadError {
-    /// No copy can be reached now. Another look-up may name others.
+    /// No copy is reachable now. A new lookup may find others.
     #[error("no copy of the file can be reached")]
     NoReplica,
     /// Copies were reached, and each is damaged or gone.
@@ -64,13 +62,13 @@ pub enum DownloadError {
     Corrupt,
 }
 
-/// The bytes asked for, all of them, or an error at the end.
+/// Yields all requested bytes, or ends with an error.
 pub type Download = BoxStream<'static, Result<Bytes, DownloadError>>;
 
 /// Opens `range` of a blob at the first of `sources` (in order of preference) that gives its first bytes.
 ///
 /// # Errors
-/// When no source does.
+/// When no source delivers the first bytes.
 pub async fn download(
     blobs: Arc<dyn Blobs>,
     blob: Blob,
@@ -84,8 +82,8 @@ pub async fn download(
     stream_of(reader, FIRST_BYTES).await
 }
 
-/// As [`download`], where all sources are known to be down: each is asked once, and soon given up. One of them may be there
-/// all the same, cut off from the directory a moment ago or about to come back.
+/// As [`download`], for sources that are all marked down: each is tried once, with a short timeout. A server may still
+/// respond if it is only cut off from the directory, or is just returning.
 ///
 /// # Errors
 /// As [`download`].
@@ -102,7 +100,7 @@ pub async fn download_from_the_dead(
     stream_of(reader, LAST_RESORT).await
 }
 
-/// The stream of what a reader gives, after its first bytes.
+/// Waits for the first bytes, then returns the stream, including those bytes.
 async fn stream_of(mut reader: Reader, patience: Duration) -> Result<Download, DownloadError> {
     let first = timeout(patience, reader.next()).await.unwrap_or(Err(DownloadError::NoReplica))?;
     Ok(stream::unfold((first, Some(reader)), |(ready, reader)| async {
@@ -118,17 +116,17 @@ async fn stream_of(mut reader: Reader, patience: Duration) -> Result<Download, D
     .boxed())
 }
 
-/// What is known of a source.
+/// The result of the attempts on a source so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum SourceState {
     Fresh,
-    /// It could not be reached once; it may be tried again when nothing else is left.
+    /// Unreachable once; retried when no fresh source is left.
     Doubtful,
-    /// It could not be reached twice.
+    /// Unreachable twice.
     Unreachable,
-    /// It does not want to; another server may answer at its address.
+    /// The request was rejected, perhaps by another server at the same address.
     Refusing,
-    /// It does not hold the blob.
+    /// The server does not have the blob.
     Missing,
     Damaged,
 }
@@ -153,12 +151,12 @@ struct Source {
 }
 
 struct Open {
-    /// Its place in `sources`.
+    /// The index into `sources`.
     source: usize,
     body: Body,
-    /// Since it was opened.
+    /// Bytes delivered since the stream was opened, or since the last retry reset.
     given: u64,
-    /// When the consumer got the last bytes; at first, when it was opened.
+    /// When the consumer last received bytes, or the stream was opened.
     asked: Instant,
 }
 
@@ -166,16 +164,15 @@ struct Reader {
     blobs: Arc<dyn Blobs>,
     blob: Blob,
     sources: Vec<Source>,
-    /// What the consumer does not have yet.
+    /// The range that has not been delivered yet.
     left: Range<u64>,
     open: Option<Open>,
-    /// Before a source is tried for the second time.
     second_try: Duration,
     report: Box<dyn Fn(SourceFailed) + Send + Sync>,
 }
 
 impl Reader {
-    /// The next bytes; nothing behind the last ones.
+    /// The next bytes; `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, DownloadError> {
         while !self.left.is_empty() {
             let Some(mut open) = self.open.take() else {
@@ -245,7 +242,7 @@ impl Reader {
         }
     }
 
-    /// A source that was not reached may yet hold good bytes; only if none is of that kind is the file damaged.
+    /// The blob is corrupt only if every source is damaged or missing, since an unreachable one may have a good copy.
     fn verdict(&self) -> DownloadError {
         let mut known = self.sources.iter().map(|source| source.standing);
         let hopeless = known.clone().all(|standing| matches!(standing, SourceState::Missing | SourceState::Damaged));
@@ -257,7 +254,7 @@ impl Reader {
     }
 }
 
-/// The next bytes of a body that has some left to give.
+/// The next non-empty chunk. An early end of the body is an error.
 async fn chunk(body: &mut Body, server_id: ServerId) -> Result<Bytes, BlobError> {
     loop {
         match timeout(STALL, body.next()).await {

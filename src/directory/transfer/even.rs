@@ -1,4 +1,4 @@
-//! A body in units of 64 bytes: what is left over at its end waits for the rest.
+//! Aligns a body to 64-byte blocks, and holds back the remainder.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -6,15 +6,15 @@ use std::task::{Context, Poll, ready};
 use bytes::{Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
 
-/// SHA-256 works on blocks of so many bytes, and extents but the last of a file are multiples of it.
+/// The block size of SHA-256. Every extent except a file's last is a multiple of it.
 const UNIT: usize = 64;
 
-/// Gives as much of a body as makes whole units, and all of it where it reaches a given length.
+/// Yields only whole blocks of a body, except at the end of the file.
 pub struct Even<'a, S> {
     body: &'a mut S,
-    /// Where the whole ends, counted from the first byte of `body`: what comes up to there is given, even or not.
+    /// The end of the file, as an offset in `body`. A partial block that ends there is yielded too.
     end: Option<u64>,
-    /// What was taken from `body`.
+    /// The bytes read from `body` so far.
     taken: u64,
     held: BytesMut,
     next: Option<Bytes>,
@@ -29,10 +29,10 @@ where
         Self { body, end, taken: 0, held: BytesMut::new(), next: None, ended: false }
     }
 
-    /// Whether there is something to give. Waits for the first unit.
+    /// Waits for the next block. Returns false if the body ends first.
     ///
     /// # Errors
-    /// The body's own.
+    /// When reading the body fails.
     pub async fn has_some(&mut self) -> Result<bool, E> {
         while self.next.is_none() && !self.ended {
             match self.body.next().await {
@@ -43,7 +43,7 @@ where
         Ok(self.next.is_some())
     }
 
-    /// What is left over.
+    /// The bytes held back, which are less than one block.
     pub fn left(&self) -> Vec<u8> {
         self.held.to_vec()
     }

@@ -18,7 +18,7 @@ use ringmaster_domain::response::{ContentStat, ReplicaStat};
 use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{CopyAt, CopyId, Fault, ReadStore, ServerId};
 
-/// For whom bytes are read.
+/// Whether a user or a background job is reading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reader {
     User,
@@ -28,7 +28,7 @@ pub(crate) enum Reader {
 
 /// One extent, and where its copies are.
 pub(crate) struct Places {
-    /// In its content.
+    /// The extent's offset in its content.
     pub(super) offset: u64,
     pub(super) size: u64,
     blob: Blob,
@@ -37,7 +37,7 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    /// Those of a content's first extent. They are read from only where it has no other one.
+    /// The locations of a content's first extent. They are used only if the content has no other extent.
     pub(crate) fn first(store: &dyn ReadStore, content: &ContentStat) -> Result<Self, Fault> {
         let sha256 = match content.sha256 {
             Some(whole) if content.extents <= 1 => Some(whole),
@@ -46,7 +46,7 @@ impl Places {
         Self::find(store, Blob { id: content.blob_id, sha256 }, 0..content.size, content.replicas.clone())
     }
 
-    /// The servers of `replicas` are looked up.
+    /// Looks up the servers of `replicas`.
     fn find(store: &dyn ReadStore, blob: Blob, bytes: Range<u64>, replicas: Vec<ReplicaStat>) -> Result<Self, Fault> {
         let mut servers = BTreeMap::new();
         for replica in &replicas {
@@ -69,15 +69,15 @@ impl Places {
         Self::find(store, blob, offset..offset.saturating_add(extent.size), replicas.collect())
     }
 
-    /// The directory knows that every file server with a copy is down.
+    /// Whether every file server with a copy is marked down.
     pub(crate) fn is_lost_for_now(&self) -> bool {
         let server = |id: &ServerId| self.servers.get(id).map(|server| server.state);
         let down = |id: &ServerId| server(id).is_none_or(|state| state == ServerState::Down);
         self.replicas.iter().all(|replica| down(&replica.server_id))
     }
 
-    /// Copies that count come before those that do not, and servers that this node has no doubt about before those that it
-    /// has. A copy that does not count (its server was away) is the last resort, and has to show its digest as each one has.
+    /// The servers in order of preference: valid copies first, and responsive servers before suspect ones. An
+    /// unverified copy is the last resort; its digest is checked like any other's.
     fn sources(&self, node: &App) -> Vec<ServerAddress> {
         let mut ranked: Vec<(u8, ServerAddress)> = Vec::new();
         for replica in &self.replicas {
@@ -94,13 +94,13 @@ impl Places {
         ranked.into_iter().map(|(_, address)| address).collect()
     }
 
-    /// The copies that are held to be good: that one of them is not is news.
+    /// The copies that the index considers valid, whose failures are therefore worth reporting.
     fn counted_copies(&self) -> Vec<(ServerAddress, CopyId)> {
         let counted = self.replicas.iter().filter(|replica| replica.counts);
         counted.filter_map(|replica| Some((address(self.servers.get(&replica.server_id)?), replica.copy_id))).collect()
     }
 
-    /// Opens those of `range`, which counts in the content, that the extent has.
+    /// Opens the part of `range`, given in content offsets, that lies in this extent.
     pub(super) async fn open(&self, node: &App, range: &Range<u64>, reader: Reader) -> Result<Download, DownloadError> {
         let first = range.start.saturating_sub(self.offset);
         let last = range.end.saturating_sub(self.offset).min(self.size);

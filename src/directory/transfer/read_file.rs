@@ -1,9 +1,8 @@
-//! The bytes of a content on their way out, extent by extent.
+//! Streams a content, extent by extent.
 //!
-//! An extent is looked up when its bytes are due: hours may lie between the first one and the last, and copies move
-//! meanwhile. A file may be replaced or deleted while it is read, which the reader sees nothing of: a content of several
-//! extents is pinned as soon as it has been read for half of the time for which deleted bytes linger. So is the
-//! root of a patched content, which keeps all its sources.
+//! Extents are looked up when they are needed, because copies can move during a download of hours. Replacing or
+//! deleting the file does not affect the reader: a content of several extents is pinned once the read has lasted half
+//! of `garbage.linger`. So is the root of a patched content, which retains all its sources.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -23,28 +22,27 @@ use ringmaster_platform::task;
 
 /// Extents that are looked up at once.
 const AHEAD: usize = 8;
-/// How often an extent is looked up anew that cannot be read on: a repair may just have moved it.
+/// The most lookups of an extent that cannot be read, since a repair may have moved it.
 const LOOKS: u32 = 2;
-/// A pin lasts as long as garbage lingers, but no less and no more than this, and is renewed in a third of it. What nobody
-/// reads any more is kept for no longer.
+/// A pin lasts for `garbage.linger`, clamped to these bounds, and is renewed after a third of that. An abandoned read
+/// retains data no longer.
 const SHORTEST_PIN: Duration = Duration::from_secs(15);
 const LONGEST_PIN: Duration = Duration::from_secs(60 * 60);
-/// Until a pin that could not be had is asked for again.
 const PIN_AGAIN: Duration = Duration::from_secs(5);
 
-/// A content that somebody reads.
+/// Reads one content on behalf of a user.
 pub(crate) struct ReadFile {
     pub(crate) user: UserId,
     pub(crate) content_id: ContentId,
-    /// How many extents it has.
+    /// The number of extents.
     pub(crate) extents: u64,
 }
 
 impl ReadFile {
-    /// Opens a range of it, which is not empty. `first` is its first extent, as it was looked up just now.
+    /// Opens a non-empty range. `first` is the content's first extent, freshly looked up.
     ///
     /// # Errors
-    /// When the first bytes cannot be had.
+    /// When the first bytes cannot be read.
     pub(crate) async fn open(&self, node: &App, first: &Places, range: Range<u64>) -> Result<Download, DownloadError> {
         if self.extents <= 1 {
             return first.open(node, &range, Reader::User).await;
@@ -59,7 +57,7 @@ impl ReadFile {
         } else {
             read_slices(node, content_id, range, Reader::User).inspect(move |_| _ = &pin).boxed()
         };
-        // The first bytes are awaited, so that what cannot be read is answered with an error.
+        // Await the first bytes, so that an unreadable file gets an error status.
         let first = match reading.next().await {
             Some(Ok(bytes)) => bytes,
             Some(Err(error)) => return Err(error),
@@ -73,11 +71,11 @@ impl ReadFile {
 struct Reading {
     node: App,
     content_id: ContentId,
-    /// What the consumer does not have yet.
+    /// The range that has not been delivered yet.
     left: Range<u64>,
     ahead: VecDeque<Places>,
     open: Option<Download>,
-    /// How often the extent was looked up anew since the last bytes.
+    /// Failed attempts since bytes were last delivered.
     looks: u32,
     _pin: KeepPinned,
 }
@@ -116,7 +114,7 @@ impl Reading {
         Ok(None)
     }
 
-    /// Has what failed looked up anew, unless that was done already.
+    /// After an error, returns `None` to force a new lookup, unless the lookups are used up.
     fn settle<T>(&mut self, outcome: Result<T, DownloadError>) -> Result<Option<T>, DownloadError> {
         match outcome {
             Ok(done) => Ok(Some(done)),
@@ -151,7 +149,7 @@ impl Reading {
     }
 }
 
-/// Keeps a content pinned while it is read, from when the read has lasted a while.
+/// Pins a content once its read has lasted long enough, and renews the pin until dropped.
 struct KeepPinned(tokio::task::JoinHandle<()>);
 
 impl KeepPinned {

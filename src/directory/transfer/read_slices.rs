@@ -100,7 +100,7 @@ struct Reading {
     node: App,
     reader: Reader,
     content_id: ContentId,
-    /// The bytes that the consumer does not have yet. They begin with those of `open`, followed by those of `ahead`.
+    /// The range that has not been delivered yet. It starts with the bytes of `open`, followed by those of `upcoming`.
     left: Range<u64>,
     open: Download,
     ahead: VecDeque<Segment>,

@@ -1,5 +1,4 @@
-//! The beginning of a body, kept until it is certain that it arrived somewhere: an upload whose file servers all fail
-//! at once can then begin again on others, as long as it is not far.
+//! Buffers the start of a body, so that an upload whose file servers all fail early can restart on others.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -9,20 +8,20 @@ use futures_util::Stream;
 
 use crate::hooks::tuned_count;
 
-/// How many bytes are kept. A little more than an upload has taken from its client when it notices that nobody is
-/// there, which is what its lanes' buffers hold.
+/// Slightly more than the lane buffers hold, which is how much an upload has read when it notices that its servers are
+/// down.
 pub const KEPT_BYTES: usize = 2 << 20;
 
-/// Each piece counts for no less: who sends single bytes must not have many times as much kept.
+/// Each frame counts as at least this many bytes, so that tiny frames cannot multiply the memory used.
 const LEAST: usize = 256;
 
-/// A body that can be read from its beginning again until more than [`KEPT_BYTES`] of it were read.
+/// A body that can be rewound until more than [`REPLAY_BUFFER_BYTES`] have been read.
 pub struct Replay<'a, S> {
     rest: &'a mut S,
-    /// Nothing once more has been read.
+    /// `None` after the limit was exceeded or the body failed.
     kept: Option<Vec<Bytes>>,
     size: usize,
-    /// How many of `kept` were given since the last rewinding.
+    /// The frames yielded since the last rewind.
     given: usize,
     ended: bool,
 }
@@ -32,7 +31,7 @@ impl<'a, S> Replay<'a, S> {
         Self { rest: body, kept: Some(Vec::new()), size: 0, given: 0, ended: false }
     }
 
-    /// Starts over from the first byte. False where it is too late for that.
+    /// Restarts from the first byte. Returns false if that is no longer possible.
     pub fn rewind(&mut self) -> bool {
         self.given = 0;
         self.kept.is_some()

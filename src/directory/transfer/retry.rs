@@ -1,4 +1,4 @@
-//! The repetition of a write that has taken effect already: its body is only told from another one.
+//! Hashes the body of a retried write, to compare it with the original without storing it.
 
 use std::fmt::Display;
 use std::pin::pin;
@@ -10,18 +10,17 @@ use super::digest::Digest;
 use super::upload::UploadError;
 use ringmaster_domain::Sha256;
 
-/// What a body came to.
+/// The size and digest of a body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
     pub size: u64,
     pub sha256: Sha256,
 }
 
-/// Drains a body of at most `max_bytes` for its size and hash alone: for the repetition of a write that has taken effect
-/// already, whose body must be told from another one.
+/// Reads a body of at most `max_bytes`, and returns only its size and digest.
 ///
 /// # Errors
-/// When the body breaks off or is larger.
+/// When the body is interrupted or too large.
 pub async fn hash_only<E: Display>(
     body: impl Stream<Item = Result<Bytes, E>>,
     max_bytes: u64,

@@ -1,17 +1,16 @@
 //! Stores a file: chooses file servers, writes the bytes to their disks, and commits one log entry.
 //!
 //! ```text
-//! placement (leader) → upload to all at once → copies that were lost on the way made anew → commit → answer
+//! placement (leader) → upload to all at once → replace the copies that failed on the way → commit → response
 //!                                                         ↑                          │
 //!                                                         └── receipts renewed ←─────┘ a server has changed
 //! ```
 //!
-//! Nothing is visible before the commit, and nothing is acknowledged before it is applied. Where a server has gone away
-//! and no other can take its copy, the commit waits until the server is back or is declared down: only then is a file
-//! with fewer copies what the cluster can do at most.
+//! Nothing is visible before the commit, and nothing is acknowledged before it is applied. If a server fails and no
+//! other can take its copy, the commit waits until it returns or is declared down. Only then are fewer copies
+//! acceptable.
 //!
-//! What is larger than an extent goes this way extent by extent, each named by an entry of its own, and one more entry
-//! names them all: see `extents`.
+//! A larger file repeats this for each extent, and a final entry commits the file: see `extents`.
 
 use std::sync::Arc;
 
@@ -50,25 +49,26 @@ pub(crate) use parts::{NewPart, StoredPart, complete_parts, put_part};
 use pipeline::{ExtentSource, SentExtent, append_extents};
 pub(crate) use resumed::{finish_empty, receive};
 
-/// How long an upload that this node receives as one body waits for its next extent: no client that is still there is slower
-/// than a few kilobytes a second. What a node leaves behind when it dies goes after that.
+/// How long a single-request upload may wait for its next extent, which allows rates down to a few kilobytes a second.
+/// An upload left by a crashed node expires after this time.
 const IDLE_MS: u64 = 6 * 60 * 60 * 1000;
-/// The same for a restore, which may be taken up by another node.
+/// The idle timeout of a restore, which another node may resume.
 const RESTORE_IDLE_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// What is known of a body before it has come.
+/// The declared properties and the limits of a body.
 pub(crate) struct Incoming {
     pub(crate) length: Option<u64>,
-    /// How many bytes may come, as far as that is known: no less than `length`. It says where there is room for them.
+    /// An upper bound on the size, if known; at least `length`. Placement uses it.
     pub(crate) at_most: Option<u64>,
     pub(crate) max_bytes: u64,
     pub(crate) content_type: String,
-    /// What the whole must hash to, where the client said so.
+    /// The expected SHA-256, if the client sent one.
     pub(crate) digest: Option<Sha256>,
     pub(crate) verify: Option<Verify>,
 }
 
-/// Is given the SHA-256 and the MD5 of a body after its end, and returns whether it may be stored. MD5 is computed only for this.
+/// Receives the SHA-256 and the MD5 of a complete body, and returns whether it may be stored. MD5 is computed only for
+/// this.
 pub(crate) type Verify = Arc<dyn Fn(Sha256, Md5) -> bool + Send + Sync>;
 
 impl Incoming {
@@ -85,25 +85,25 @@ impl Incoming {
     }
 }
 
-/// What there is to say when the last byte of a body has come.
+/// The parts of a commit that are known only after the last byte of the body.
 #[derive(Default)]
 pub(crate) struct Last {
-    /// Nothing where the change takes effect once by itself.
+    /// `None` if the command is idempotent.
     pub(crate) operation: Option<Operation>,
     pub(crate) attributes: Option<Box<Attributes>>,
 }
 
-/// One file on its way in.
+/// Stores and commits one file.
 pub(crate) struct StoreFile<'a> {
     pub(crate) node: &'a App,
     pub(crate) actor: Actor,
     pub(crate) purpose: Purpose,
-    /// The id that its content keeps, where it comes from a backup.
+    /// The content id to preserve when restoring from a backup.
     pub(crate) content_id: Option<ContentId>,
 }
 
 impl StoreFile<'_> {
-    /// Stores the bytes of `body` and commits them, with what `last` says for their size and digest.
+    /// Stores and commits `body`. `commit_fields` is called with its size and digest.
     pub(crate) async fn run(
         &self,
         incoming: Incoming,
@@ -121,7 +121,7 @@ impl StoreFile<'_> {
         if length.is_some() && !small {
             sending = Some(self.begin(&incoming).await?);
         }
-        // A restore that was broken off goes on.
+        // An interrupted restore resumes at its offset.
         let done = sending.as_ref().map_or(0, Sending::offset);
         let mut body = Stretches::new(Bytes::new(), &mut body);
         body.begin(done);
@@ -182,7 +182,7 @@ impl StoreFile<'_> {
         let begin = Begin {
             upload_id,
             content_type: incoming.content_type.clone(),
-            // They come with the last byte.
+            // The attributes are known only after the last byte.
             attributes: None,
             length: incoming.length,
             idle_ms: if restores { RESTORE_IDLE_MS } else { tuned("idle time of a write", IDLE_MS, 30_000..=45_000) },
@@ -253,7 +253,7 @@ impl ExtentSource for FileExtentSource<'_, '_> {
     }
 }
 
-/// The command by which a content of one extent becomes what it is for.
+/// The command that commits a single-extent content for `purpose`.
 pub(crate) fn change_command(
     purpose: Purpose,
     user: UserId,

@@ -1,4 +1,4 @@
-//! A body in stretches: one extent after the other from the same stream.
+//! Splits one body into consecutive sections, one per extent.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -6,13 +6,13 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 
-/// A body of which a stretch of bounded length is read at a time: as a stream it ends with the stretch, and goes on with the
-/// next one.
+/// A body that is read in sections of bounded length. The stream ends with each section, and continues after the next
+/// `begin`.
 pub struct Stretches<'a, S> {
     rest: &'a mut S,
-    /// What came with the last frame and lies behind the stretch.
+    /// Bytes that were received but not yielded yet.
     ahead: Bytes,
-    /// What the stretch may still take.
+    /// The bytes left in the current section.
     left: u64,
     ended: bool,
 }
@@ -21,20 +21,20 @@ impl<'a, S, E> Stretches<'a, S>
 where
     S: Stream<Item = Result<Bytes, E>> + Unpin,
 {
-    /// `before` comes before the first byte of `body`.
+    /// `before` is prepended to `body`.
     pub fn new(before: Bytes, body: &'a mut S) -> Self {
         Self { rest: body, ahead: before, left: 0, ended: false }
     }
 
-    /// Begins the next stretch, of at most `bytes`.
+    /// Begins the next section, of at most `bytes`.
     pub fn begin(&mut self, bytes: u64) {
         self.left = bytes;
     }
 
-    /// Whether something lies behind the stretch. Waits for the next byte, or for the end.
+    /// Whether more data follows. Waits for the next byte or the end of the body.
     ///
     /// # Errors
-    /// The body's own.
+    /// When reading the body fails.
     pub async fn has_more(&mut self) -> Result<bool, E> {
         while self.ahead.is_empty() && !self.ended {
             match self.rest.next().await {

@@ -1,18 +1,18 @@
-//! One body to several file servers at once, while it arrives.
+//! Streams one body to several file servers at once.
 //!
 //! The loop: take a frame from the client, cut it into pieces, hash each, put each into the small buffer of every target
 //! (a *lane*, with a task of its own that streams it to its server). The client is read no faster than the slowest
 //! target takes, so memory is bounded by the buffers, and a target that is too slow is dropped.
 //!
-//! **A file server keeps nothing until it has the digests** ([`Blobs::put_hashed`]), which it gets only after the body has ended
-//! and passed its checks. Deleting a refused body afterwards would leave a blob on the disks after a crash in between.
+//! **A file server keeps nothing until it has the digests** ([`BlobClient::put_hashed`]), which it gets only after the
+//! body has ended and passed its checks. Deleting a refused body afterwards would leave a blob on the disks after a
+//! crash in between.
 //!
-//! A **small body** of a known length is gathered first, and goes to each target as a whole, together with those of other
-//! uploads that wait for the same server ([`Blobs::put_small`]): a lane has nothing to stream then.
+//! A **small body** of known length is buffered instead, and sent to each target in a batch with other uploads for that
+//! server ([`BlobClient::put_small`]).
 //!
-//! Whatever ends an upload without success (an error, or the request's future being dropped because its connection went
-//! away) ends the lanes: their calls are aborted, and a copy that a server had finished all the same is deleted
-//! by the lane's own task.
+//! If an upload fails or its future is dropped, the lanes abort their calls, and delete in the background any copy that
+//! a server has stored anyway.
 
 use std::fmt::Display;
 use std::pin::pin;
@@ -48,18 +48,17 @@ pub struct Upload {
     pub blob_id: BlobId,
     /// The servers, the primary first, each once and with a fresh id for its copy.
     pub targets: Vec<(ServerAddress, CopyId)>,
-    /// The size where the client has said it.
+    /// The size, if the client declared it.
     pub length: Option<u64>,
     /// A larger body is refused.
     pub max_bytes: u64,
-    /// What the client says that the hash is.
+    /// The digest that the client declared.
     pub expected_sha256: Option<Sha256>,
-    /// How far the hash of the whole has come before this body, where it is only a part of one.
+    /// The file's hash state before this body, if the body is an extent of a larger file.
     pub whole: Option<HashState>,
 }
 
-/// A body that is durable on one file server at least. Whoever holds this answers for the copies: commits them, or
-/// [`discard`]s them.
+/// A body that is durable on at least one file server. The owner must commit or [`discard`] the copies.
 #[derive(Clone, Debug)]
 pub struct Uploaded {
     pub blob_id: BlobId,
@@ -67,36 +66,36 @@ pub struct Uploaded {
     pub sha256: Sha256,
     /// In the order of the targets.
     pub copies: Vec<StoredCopy>,
-    /// Where each of `copies` is, in the same order.
+    /// The server of each entry in `copies`.
     pub servers: Vec<ServerAddress>,
-    /// The targets that were dropped, in the order in which they were.
+    /// The dropped targets, in the order of their failures.
     pub lost: Vec<ServerId>,
-    /// Why each of `lost` was, in the same order.
+    /// The error of each entry in `lost`.
     pub causes: Vec<Arc<BlobError>>,
-    /// How far the hash of the whole has come with this body, where it is only a part of one.
+    /// The file's hash state after this body, if the body is an extent of a larger file.
     pub whole: Option<HashState>,
 }
 
 /// Why nothing was stored.
 #[derive(Debug, thiserror::Error)]
 pub enum UploadError {
-    /// The body broke off, or was shorter or longer than its length.
+    /// The body was interrupted, or did not match its declared length.
     #[error("the request body was interrupted: {0}")]
     ClientBroke(String),
-    /// Nothing is wrong with the body: another node would take it.
+    /// The node is shutting down; another node would accept the body.
     #[error("this node is stopping")]
     Stopping,
     #[error("the request body exceeds the size limit")]
     TooLarge,
     #[error("the SHA-256 of the request body does not match the expected value")]
     ChecksumMismatch,
-    /// Every target was dropped; why, for each.
+    /// Every target failed, with these errors.
     #[error("no remaining file server accepts the data: {}", list(.0))]
     NoServerLeft(Vec<BlobError>),
-    /// Every target was dropped, each because it has no room.
+    /// Every target failed for lack of space.
     #[error("no file server has enough free space for the data")]
     Full,
-    /// A file server's receipt is for something else than what was sent to it.
+    /// A file server's receipt does not match the data sent.
     #[error("a file server's receipt does not match: {0}")]
     Disagree(String),
 }
@@ -111,16 +110,16 @@ impl From<Stopping> for UploadError {
     }
 }
 
-/// Stores `body` on all targets at once. Answers when each target that was not dropped has its copy on disk.
+/// Stores `body` on all targets concurrently. Returns when every remaining target has its copy on disk.
 ///
-/// A target is dropped, and the upload goes on with the others, when it fails, takes nothing for 3 s while its buffer
-/// is full (10 s if it is the last one left), or owes its receipt for 10 s after the end of the body. How long the client
-/// takes is the caller's to bound: an idle client is no reason to drop anything here.
+/// A target is dropped if it fails, accepts nothing for 3 s while its buffer is full (10 s for the last target), or
+/// sends no receipt within 10 s of the end of the body. The caller must bound the client's time: an idle client causes
+/// no timeout here.
 ///
-/// Dropping the future is as good as the client breaking off.
+/// Dropping the future cancels the upload.
 ///
 /// # Errors
-/// See [`UploadError`]. The servers keep nothing, or delete what they had kept soon after.
+/// See [`UploadError`]. The servers store nothing, or their copies are deleted soon after.
 pub async fn upload<E: Display>(
     blobs: &Arc<dyn Blobs>,
     upload: Upload,

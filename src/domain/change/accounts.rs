@@ -1,4 +1,4 @@
-//! How accounts begin, and how those end that strangers made and nobody uses.
+//! Creates accounts, and removes self-registered accounts that are never used.
 
 use super::Change;
 use crate::rows::{Entry, EntryKind, NO_PARENT, Span, Usage, User};
@@ -6,11 +6,11 @@ use crate::stop::Stop;
 use crate::tables::Counter;
 use crate::{Fault, FileId, Outcome, UserId, rules, tables};
 
-/// How long an account that a stranger made may have nothing: a week.
+/// How long a self-registered account may stay unused: a week.
 const UNUSED_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 impl Change<'_> {
-    /// A new account with an empty tree. The first one is the cluster's admin.
+    /// Creates an account with an empty tree. The first account is the cluster's admin.
     pub(crate) fn open_account(&mut self, username: &str, password_hash: &str) -> Result<Outcome, Stop> {
         rules::check_username(username)?;
         rules::check_password_hash(password_hash)?;
@@ -54,14 +54,14 @@ impl Change<'_> {
         Ok(Outcome::User { user_id, username: user.username, admin })
     }
 
-    /// The account is a stranger's, and stays if it is used.
+    /// Schedules the removal of a self-registered account unless it is used by then.
     pub(crate) fn watch_account(&mut self, user: UserId) -> Result<(), Fault> {
         let Some(user) = tables::user(self.store, user)? else { return Ok(()) };
         tables::put_user(self.store, &User { unused_until: Some(self.now.plus_ms(UNUSED_MS)), ..user })
     }
 
-    /// The time of an account has come that a stranger made. It goes where it has nothing, is looked at again where
-    /// somebody is logged in, and stays for good where it has anything: whoever floods `/signup` leaves no row behind.
+    /// Handles the timer of a self-registered account. An account in use becomes permanent, one with a session is
+    /// checked again later, and any other is removed, so that flooding `/signup` leaves no rows behind.
     pub(crate) fn end_unused(&mut self, user: UserId) -> Result<(), Fault> {
         let Some(user) = tables::user(self.store, user)?.filter(|user| user.unused_until.is_some()) else {
             return Ok(());
@@ -83,7 +83,8 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Takes from an account its identity, with the rights and the groups that came by it. The row of the account is the caller's to write.
+    /// Removes an account's external identity, and the admin right and groups that its provider granted. The caller
+    /// writes the account's row.
     pub(crate) fn unlink(&mut self, user: User) -> Result<User, Stop> {
         let Some(identity) = &user.identity else { return Ok(user) };
         tables::forget_identity(self.store, identity)?;

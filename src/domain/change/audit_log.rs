@@ -8,7 +8,7 @@ use crate::rows::AuditRow;
 use crate::terms::Operation;
 use crate::{Fault, Schema, Sha256, UserId, Version, rules, tables};
 
-/// Rows that one new row lets go of at most: more than it takes to come down in the end.
+/// Maximum rows dropped per appended row. It exceeds one, so that an oversized log shrinks.
 const DROPPED_AT_ONCE: usize = 4;
 const MAX_FROM_BYTES: usize = 64;
 
@@ -69,7 +69,7 @@ pub(crate) fn write(change: &mut Change<'_>, operation: Option<&Operation>, even
     tables::put_audit_state(change.store, &state)
 }
 
-/// What the next row has as the hash of this one.
+/// The hash of an encoded row, which the next row stores.
 pub fn hash(row: &[u8]) -> Sha256 {
     Sha256(sha2::Sha256::digest(row).into())
 }

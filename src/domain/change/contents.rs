@@ -1,4 +1,4 @@
-//! Contents: how they come, are named, and go.
+//! Creates, references and releases contents.
 
 use super::Change;
 use crate::rows::{Content, ContentState, Dead, Extent, Layout};
@@ -11,7 +11,7 @@ const LEAST_ROWS: usize = 3;
 const MOST_ROWS: usize = 1000;
 
 impl Change<'_> {
-    /// Puts a content of one extent, named once.
+    /// Stores a single-extent content with one reference.
     pub(crate) fn put_content(&mut self, id: ContentId, made_for: FileId, extent: Extent) -> Result<(), Stop> {
         self.put_new_content(id, made_for, None, extent)
     }
@@ -39,7 +39,6 @@ impl Change<'_> {
         Ok(tables::put_content(self.store, id, &content)?)
     }
 
-    /// Names a content once more.
     pub(crate) fn name_content(&mut self, id: ContentId) -> Result<Content, Stop> {
         let mut content = tables::known_content(self.store, id)?;
         if content.is_dead() {
@@ -50,9 +49,9 @@ impl Change<'_> {
         Ok(content)
     }
 
-    /// Takes back one name of a content. Without any it is dead, which nothing undoes. One of a single extent is released at
-    /// once: whoever reads it has found its copies, which linger. Of more extents those further on are still looked up by
-    /// who reads it, so that they go when the others' copies would. Answers with the rows of its own that it touched.
+    /// Removes one reference and returns the number of rows touched. Without references a content is irreversibly dead.
+    /// A single extent is released at once, because readers have already located its copies, which linger. Other
+    /// contents are released after the linger period, because readers still look up their later extents.
     pub(crate) fn drop_content(&mut self, id: ContentId) -> Result<usize, Fault> {
         let Some(mut content) = tables::content(self.store, id)?.filter(|content| !content.is_dead()) else {
             return Ok(0);
@@ -78,9 +77,9 @@ impl Change<'_> {
         Ok(rows)
     }
 
-    /// Releases extents or pieces of a content that is dead, in at most `rows` rows or a few more, and the content with the
-    /// last of them: their copies have lingered meanwhile. How many rows it took, and what is left; nothing where the content
-    /// is gone.
+    /// Releases extents or pieces of a dead content whose linger period is over, touching about `rows` rows at most,
+    /// and finally deletes the content. Returns the rows used and the position at which to resume, or `None` if the
+    /// content is gone.
     pub(crate) fn bury(&mut self, id: ContentId, dead: Dead, rows: usize) -> Result<(usize, Option<Dead>), Fault> {
         match tables::content(self.store, id)?.map(|content| content.layout) {
             Some(Layout::Pieces(_)) => return self.bury_pieces(id, dead, rows),
@@ -91,7 +90,7 @@ impl Change<'_> {
         let extents = tables::extents_of(self.store, id, dead.from, page)?;
         let mut used = 0;
         for (at, extent) in &extents {
-            // One at least: a batch too small for any would never come to an end.
+            // Release at least one extent, or a small batch would never make progress.
             if used > 0 && used + 1 + rows_of(extent) > rows {
                 return Ok((used, Some(Dead { from: at.offset, ..dead })));
             }
@@ -111,8 +110,8 @@ impl Change<'_> {
     }
 }
 
-/// What the release of an extent touches, but for the rows of the servers, which it shares with the others: for each copy
-/// placement and garbage, and a repair.
+/// The rows that releasing an extent touches: a placement and a garbage row per copy, and any repair row. Server rows
+/// are shared with other extents and not counted.
 pub(super) const fn rows_of(extent: &Extent) -> usize {
     2 * extent.replicas.len() + extent.owed.is_some() as usize
 }

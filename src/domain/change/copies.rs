@@ -1,4 +1,5 @@
-//! Which copies an extent names, and what follows from it in `Placements`, `Garbage`, `Repairs` and the servers' counters.
+//! Keeps `Placements`, `Garbage`, `Repairs` and the servers' counters consistent with the copies that extents
+//! reference.
 
 use super::Change;
 use crate::placement::required_machines;
@@ -12,14 +13,14 @@ use crate::{
 };
 
 impl Change<'_> {
-    /// An extent of the copies that a commit names.
+    /// Builds an extent from the receipts of a commit.
     pub(crate) fn admit(&mut self, new: &NewContent) -> Result<Extent, Stop> {
         self.admit_copies(new.blob_id, new.size, new.sha256, &new.receipts)
     }
 
-    /// Judges the copies that a commit names, and makes an extent of them; the node heals what is refused here, so it comes
-    /// after all that a user would have to hear. Copies that are more than the policy asks for by now become garbage at
-    /// once: no job would look for them.
+    /// Validates a commit's receipts and builds an extent from them. The node recovers from these rejections by itself,
+    /// so call this after all checks whose errors the user must see. Copies beyond the current policy become garbage at
+    /// once, because no job would find them later.
     pub(crate) fn admit_copies(
         &mut self,
         blob_id: BlobId,
@@ -66,7 +67,7 @@ impl Change<'_> {
             ));
         }
         let mut extent = Extent { blob_id, size, sha256, owed: None, replicas, placement_rev: 1, lost: false };
-        // Most writes need no look at the other servers. If only those have zones, the audit finds the extent.
+        // Most writes need not read the other servers. If only those have zones, the audit finds the extent.
         let shares_zone = margin.zones < margin.disks && holders.iter().any(|holder| !holder.zone.is_empty());
         let is_crowded = margin.machines < margin.disks || shares_zone;
         if margin.disks < self.wanted_copies() || (is_crowded && self.could_spread(&extent)?) {
@@ -75,12 +76,12 @@ impl Change<'_> {
         Ok(extent)
     }
 
-    /// The replica that a receipt stands for, if it still stands.
+    /// Returns the replica that a receipt describes, if the receipt is still valid.
     pub(crate) fn judge(&self, blob: BlobId, receipt: &Receipt) -> Result<Replica, Stop> {
         Ok(self.judge_at(blob, receipt)?.0)
     }
 
-    /// The same, with the file server that holds it.
+    /// Like `validate_receipt`, but also returns the replica's file server.
     fn judge_at(&self, blob: BlobId, receipt: &Receipt) -> Result<(Replica, Server), Stop> {
         let stale = RejectionKind::StaleReceipt;
         let id = receipt.server_id;
@@ -90,7 +91,7 @@ impl Change<'_> {
                 format!("file server {id} is down or its epoch has changed: copy the blob again"),
             ));
         };
-        // A receipt may be stamped a little ahead of the log, by a leader that fell before its time was applied.
+        // A receipt's timestamp may be slightly ahead of the log if its leader failed before that time was applied.
         let age_ms = self.now.0.saturating_sub(receipt.received_at.0);
         if age_ms > self.policy.receipt_ttl_ms {
             return Err(reject(stale, format!("the receipt from file server {id} has expired: renew it")));
@@ -108,7 +109,7 @@ impl Change<'_> {
         usize::try_from(self.policy.copies).unwrap_or(usize::from(MAX_COPIES))
     }
 
-    /// Enters an extent's copies where copies are looked up by server. Copies that were too few are owed a repair.
+    /// Adds an extent's copies to the per-server index and counters, and queues its repair if one is pending.
     pub(crate) fn enlist(&mut self, at: ExtentAt, extent: &Extent) -> Result<(), Fault> {
         for (position, replica) in extent.replicas.iter().enumerate() {
             let placement = Placement { at, copy_id: replica.copy_id };
@@ -122,12 +123,13 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// The reverse: its copies become garbage, those of older epochs too, since their bytes may still be on a disk.
+    /// Reverses `index_extent`. All copies become garbage, including those of older epochs, whose bytes may still be on
+    /// disk.
     pub(crate) fn release(&mut self, at: ExtentAt, extent: &Extent) -> Result<(), Fault> {
         self.release_of(at, extent, self.now)
     }
 
-    /// The same for an extent that nothing names since then.
+    /// Like `release`, for an extent that lost its last reference at `since`.
     pub(crate) fn release_of(&mut self, at: ExtentAt, extent: &Extent, since: ClusterTime) -> Result<(), Fault> {
         let replaced = backup_retention::mark_of(self.store, at.content_id)?;
         for (position, replica) in extent.replicas.iter().enumerate() {
@@ -162,10 +164,9 @@ impl Change<'_> {
         tables::put_garbage(self.store, server, blob, copy, &row)
     }
 
-    /// Counts a copy of a blob at its server, or counts it off. See `rows::Server` for what the counters mean.
+    /// Adds a copy to its server's counters, or subtracts it. See `rows::Server` for their meaning.
     ///
-    /// Counters follow from the records, so they are never worth a fault: one that does not add up is counted anew, by
-    /// `Recount`.
+    /// Counters are derived from other rows, so an inconsistent counter triggers a `Recount` instead of a fault.
     pub(crate) fn count(
         &mut self,
         blob: BlobId,
@@ -197,7 +198,7 @@ impl Change<'_> {
         tables::put_server(self.store, &server)
     }
 
-    /// How many of the copies count.
+    /// The number of replicas that count towards redundancy.
     pub(crate) fn counted(&self, replicas: &[Replica]) -> Result<usize, Fault> {
         let mut counted = 0;
         for replica in replicas {

@@ -1,6 +1,6 @@
-//! Deletes. What goes into the trash hangs there as a whole, whatever is below it: one renamed row. What goes for good goes
-//! at once where that is little, and else hangs among what is doomed, and is worked off by `Reap`. A versioned bucket
-//! gets delete markers instead: see `markers`.
+//! Deletes entries. Moving a subtree to the trash renames one row. A permanent deletion is immediate if it is small;
+//! otherwise the entry moves under `REAP_PARENT`, and `Reap` removes it in batches. A versioned bucket gets delete
+//! markers instead: see `markers`.
 
 use super::{Change, MAX_VERSIONS_AT_ONCE};
 use crate::rows::{Entry, NO_PARENT};
@@ -9,14 +9,13 @@ use crate::stop::{Stop, require};
 use crate::terms::{LockProof, Precondition, Replace};
 use crate::{Fault, RejectionKind, Schema, UserId, rules, tables};
 
-/// An entry that was shared with more users than this is not removed in one go.
+/// An entry with more grants than this is removed in several steps.
 const MAX_GRANTS_AT_ONCE: usize = 100;
 
-/// How an entry is to go.
 pub(crate) struct Deletion<'a> {
-    /// A directory with everything in it.
+    /// Also deletes a directory's contents.
     pub recursive: bool,
-    /// Past the trash.
+    /// Bypasses the trash.
     pub permanently: bool,
     pub precondition: Option<&'a Precondition>,
     pub lock: Option<&'a LockProof>,
@@ -64,14 +63,14 @@ impl Change<'_> {
         self.pass_locks(user, &reached, how.lock, how.break_locks)?;
         rules::check_precondition(entry, how.precondition)?;
 
-        // There is nothing in an empty directory to be had back.
+        // An empty directory has nothing to restore.
         let has_data = filled || !entry.is_directory();
         if let Some(history) = &history {
             self.check_not_in_handover(&reached.above)?;
             if !(is_bucket || how.permanently && has_data) {
                 let id = entry.file_id;
                 let complete = self.mark_deleted(user, reached.entry, history)?;
-                // The entry's own locks last until the final step, because every step shows their token.
+                // The entry's own locks last until the final step, because every step presents their token.
                 for lock in locks.iter().filter(|_| !complete) {
                     tables::put_lock(self.store, id, lock)?;
                 }
@@ -130,7 +129,7 @@ impl Change<'_> {
         self.remove_entry(&entry, MAX_GRANTS_AT_ONCE).map(drop)
     }
 
-    /// Deletes what is at a path where `source` comes, with all that is below it.
+    /// Recursively deletes the entry that `source` is about to replace.
     pub(crate) fn make_way(
         &mut self,
         user: UserId,

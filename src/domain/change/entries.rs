@@ -1,4 +1,4 @@
-//! New entries.
+//! Creates, moves, prunes and trashes entries.
 
 use super::Change;
 use crate::path::MAX_COMPONENTS;
@@ -10,7 +10,7 @@ use crate::tables::{Counter, keys};
 use crate::{ClusterTime, Fault, FileId, FilePath, Outcome, RejectionKind, Schema, UserId, tables};
 
 impl Change<'_> {
-    /// Makes an entry, and its parents where they are missing. A deleted directory of that name is revived instead; for a file,
+    /// Creates an entry and its missing parents. A deleted directory of that name is revived instead; for a file,
     /// `place_file` does that.
     pub(crate) fn create(&mut self, spot: &Spot, kind: EntryKind) -> Result<Entry, Stop> {
         let (parent, name) = self.make_parents(spot, Span::default())?;
@@ -29,21 +29,21 @@ impl Change<'_> {
         Ok(entry)
     }
 
-    /// The same in `DeletedNames`, for a spot that `rules::locate` has found.
+    /// Like `create`, but in `DeletedNames`, at a free path that `rules::locate` has returned.
     pub(super) fn create_deleted(&mut self, spot: &Spot, kind: EntryKind) -> Result<(), Stop> {
         let (parent, name) = self.make_directories(spot, Span::default(), true)?;
         let entry = self.entry(parent, &name, spot.owner, kind)?;
         Ok(tables::link(self.store, &Entry { deleted: true, ..entry })?)
     }
 
-    /// Creates or revives the directories that a spot's path still needs, for an entry below which paths reach `below` far.
-    /// Returns the entry's parent and name.
+    /// Creates or revives the missing directories of `vacant`, for an entry whose subtree has the span `below`. Returns
+    /// the entry's parent and name.
     pub(crate) fn make_parents(&mut self, spot: &Spot, below: Span) -> Result<(FileId, String), Stop> {
         self.make_directories(spot, below, false)
     }
 
-    /// The same for an entry that is moved to the spot. It may not take the place of a deleted name, since two histories cannot be
-    /// merged.
+    /// Moves an entry to `vacant`, creating missing parents. It may not replace a deleted name, since two histories
+    /// cannot be merged.
     pub(crate) fn relink(&mut self, entry: &mut Entry, spot: &Spot, below: Span) -> Result<(), Stop> {
         tables::unlink(self.store, entry)?;
         (entry.parent, entry.name) = self.make_parents(spot, below)?;
@@ -59,7 +59,7 @@ impl Change<'_> {
     fn make_directories(&mut self, spot: &Spot, below: Span, deleted: bool) -> Result<(FileId, String), Stop> {
         let missing = spot.missing();
         let (name, directories) = missing.split_last().ok_or_else(|| astray("a path is both free and in use"))?;
-        // What lies below each of the new directories, and last below the nearest one that is there: from the end.
+        // The spans of the new directories, deepest first, and finally that of the nearest existing directory.
         let mut spans = vec![above(below, name)];
         for directory in directories.iter().rev() {
             spans.push(above(spans[spans.len() - 1], directory));
@@ -84,10 +84,10 @@ impl Change<'_> {
         Ok((parent, name.clone()))
     }
 
-    /// Notes that paths below a directory now reach `below` far. An ancestor's span covers its children's, so the
-    /// way up ends at the first one that is large enough: most often at once.
+    /// Raises a directory's span to at least `below`, and propagates it upwards. An ancestor's span covers its
+    /// children's, so the walk stops at the first span that is large enough, usually at once.
     fn raise_span(&mut self, mut directory: Entry, mut below: Span) -> Result<(), Stop> {
-        // A root is at most as many steps up as a path has components. More are a circle, or deeper than any path.
+        // The root is at most `MAX_COMPONENTS` levels up. More levels mean a cycle or an invalid depth.
         for _ in 0..=MAX_COMPONENTS {
             let EntryKind::Directory(span) = &mut directory.kind else {
                 return Err(astray(format!("entry {} is a file and has children", directory.file_id)));
@@ -130,7 +130,7 @@ impl Change<'_> {
         })
     }
 
-    /// Somebody means a directory itself: it stays when it is empty.
+    /// Marks an implicitly created directory as explicit, so that it stays when it becomes empty.
     pub(crate) fn keep(&mut self, entry: &mut Entry) -> Result<(), Fault> {
         if entry.implicit {
             (entry.implicit, entry.stays) = (false, false);
@@ -139,7 +139,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Something has gone from `above`, the nearest directory first: those that were made for it alone go too.
+    /// Removes the implicit directories that a removal has left empty. `ancestors` lists the nearest first.
     pub(crate) fn prune(&mut self, above: &[FileId]) -> Result<(), Fault> {
         for id in above {
             if tables::has_children(self.store, *id)? {
@@ -161,8 +161,8 @@ impl Change<'_> {
         Ok(Outcome::Stat(Box::new(Describer::new(self.store).stat(entry, path, access)?)))
     }
 
-    /// From here on nothing reaches what is below: not a path, for the name is gone; not an id, for its ancestors end
-    /// among what is doomed; and so no grant and no lock.
+    /// Moves an entry under `REAP_PARENT`. Its subtree becomes unreachable by path and by id, so its grants and locks
+    /// no longer apply.
     pub(crate) fn doom(&mut self, mut entry: Entry) -> Result<(), Fault> {
         tables::unlink(self.store, &entry)?;
         entry.parent = DOOMED;
@@ -170,8 +170,8 @@ impl Change<'_> {
         tables::link(self.store, &entry)
     }
 
-    /// Puts an entry into its owner's trash. It is out of reach like what is doomed, but for its owner, who may have it
-    /// back until its time has come, after `ms` milliseconds: what directories below it say counts no more.
+    /// Moves an entry to its owner's trash, where it is unreachable. The owner can restore it for `ms` milliseconds,
+    /// regardless of the retention settings of directories below it.
     pub(crate) fn bin(&mut self, mut entry: Entry, path: FilePath, deleted_by: UserId, ms: u64) -> Result<(), Fault> {
         tables::unlink(self.store, &entry)?;
         entry.parent = BIN;
@@ -182,7 +182,7 @@ impl Change<'_> {
         tables::put_trashed(self.store, entry.owner, self.now, entry.file_id, &row)
     }
 
-    /// The time of an entry in the trash has come, or its owner does not want it back.
+    /// Permanently deletes a trashed entry, on expiry or at its owner's request. Returns whether it was in the trash.
     pub(crate) fn unbin(&mut self, owner: UserId, deleted_at: ClusterTime, file: FileId) -> Result<bool, Fault> {
         let Some(row) = tables::trashed(self.store, owner, deleted_at, file)? else { return Ok(false) };
         tables::delete_trashed(self.store, owner, deleted_at, file, &row)?;
@@ -193,7 +193,7 @@ impl Change<'_> {
     }
 }
 
-/// How far paths reach below the parent of something called `name`, below which they reach `below` far.
+/// The span that an entry called `name`, whose own span is `below`, requires of its parent.
 fn above(below: Span, name: &str) -> Span {
     // Paths are bounded far below these types' limits.
     let bytes = u32::try_from(name.len()).unwrap_or(u32::MAX).saturating_add(1);

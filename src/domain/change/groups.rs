@@ -1,4 +1,4 @@
-//! Who is in which group: the row of the group and that of the user say the same.
+//! Group membership, which is stored both per group and per user.
 
 use super::Change;
 use crate::rows::{Group, GroupMember};
@@ -7,7 +7,7 @@ use crate::stop::{Stop, require};
 use crate::{Fault, FileId, GroupId, RejectionKind, UserId, rules, tables};
 
 impl Change<'_> {
-    /// Takes a user into a group, or changes whether the user manages it. Call `revoke_locks_of` first.
+    /// Adds a user to a group, or changes whether the user manages it. Call `revoke_locks_of` first.
     pub(crate) fn set_member(&mut self, id: GroupId, group: &mut Group, member: GroupMember) -> Result<(), Stop> {
         match group.place_of(member.user) {
             Ok(at) => group.members[at] = member,
@@ -37,7 +37,7 @@ impl Change<'_> {
         Ok(tables::put_groups_of(self.store, user, groups)?)
     }
 
-    /// Takes a user out of a group. Whether the user was in it.
+    /// Removes a user from a group. Returns whether the user was a member.
     pub(crate) fn drop_member(&mut self, id: GroupId, group: &mut Group, user: UserId) -> Result<bool, Fault> {
         let Ok(at) = group.place_of(user) else { return Ok(false) };
         group.members.remove(at);
@@ -55,7 +55,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Has a user be in those groups of an issuer's word, and in no others that an issuer has given.
+    /// Adds and removes memberships so that those granted by the identity provider match its current claims.
     pub(crate) fn heed_groups(&mut self, user: UserId, heard: &HeardGroups) -> Result<(), Stop> {
         // Before the groups are left, so that a lock survives a change from one group to another with the same permission.
         if !heard.joins.is_empty() {
@@ -74,10 +74,10 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Removes a group with all that it was given.
+    /// Removes a group with its grants and memberships.
     pub(crate) fn remove_group(&mut self, id: GroupId, group: &Group) -> Result<(), Stop> {
         let grants = tables::grants_of(self.store, id.grantee(), FileId(0), rules::MAX_GROUP_GRANTS + 1)?;
-        // Nothing but a backup can have brought more.
+        // Only a restored backup can exceed the limit.
         require(
             grants.len() <= rules::MAX_GROUP_GRANTS,
             RejectionKind::TooManyRequests,

@@ -39,8 +39,8 @@ impl Change<'_> {
         Ok(version)
     }
 
-    /// Checks an object's new ACL against its bucket's settings, ties it to that bucket, and publishes the bucket's name if the ACL
-    /// admits others. `above` lists the object's directories from the root.
+    /// Checks an object's new ACL against its bucket's settings, ties it to that bucket, and publishes the bucket's
+    /// name if the ACL admits others. `ancestors` lists the object's directories from the root.
     pub(crate) fn admit_acl(
         &mut self,
         attributes: &mut Option<Box<Attributes>>,
@@ -92,8 +92,9 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Permanently deletes one version or delete marker of a file in a versioned bucket, unless its object lock forbids that. The
-    /// next older version becomes current, which may delete or revive the name. The entry goes with its last version.
+    /// Permanently deletes one version or delete marker of a file in a versioned bucket, unless its object lock forbids
+    /// that. The next older version becomes current, which may delete or revive the name. The entry is removed with its
+    /// last version.
     pub(crate) fn destroy_version(
         &mut self,
         mut entry: Entry,

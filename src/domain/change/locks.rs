@@ -1,4 +1,4 @@
-//! Locks that are taken, that are in the way of a change, and that are not any more.
+//! Acquires, enforces and ends locks. A lock is *void* if its holder has lost write permission.
 
 use super::Change;
 use crate::rows::{Entry, EntryKind, Lock};
@@ -13,13 +13,13 @@ const MAX_SHARED_LOCKS: usize = 16;
 const MAX_REVOKED_LOCKS: usize = rules::MAX_LOCKS;
 
 impl Change<'_> {
-    /// The tokens of a change that relies on this lock, where it does on any.
+    /// The request's lock tokens, with the lock that the change requires, if any.
     pub(crate) fn tokens<'a>(&'a self, relied: Option<&'a LockProof>) -> Tokens<'a> {
         Tokens { relied, shown: &self.shown }
     }
 
-    /// The tokens that this request shows, with those that came when its upload was begun. A client that has locked again since
-    /// then replaces the tokens of its ended locks.
+    /// Merges this request's tokens with those presented at the start of its upload. If the request has tokens, earlier
+    /// tokens of ended locks are dropped, so that a client can lock again.
     pub(crate) fn shown_with(&self, user: UserId, before: &[LockProof]) -> Result<Vec<LockProof>, Stop> {
         let mut earlier: Vec<_> = before.iter().filter(|proof| !self.shown.contains(proof)).copied().collect();
         if !self.shown.is_empty() {
@@ -33,7 +33,7 @@ impl Change<'_> {
         rules::check_held(self.store, user, self.tokens(None))
     }
 
-    /// Locks an entry that the user may write, in these directories, of which each is in the next one.
+    /// Locks an entry that the user may write. `ancestors` lists its directories, nearest first.
     pub(crate) fn take_lock(
         &mut self,
         user: UserId,
@@ -123,8 +123,9 @@ impl Change<'_> {
         )
     }
 
-    /// Refuses to move or remove what is locked, in itself or below it, unless the owner of the tree breaks the locks. What
-    /// goes ahead ends them. Only those that are broken below a directory go along with their files: nobody looks for them.
+    /// Rejects a move or removal that conflicts with a lock on or below the entry, unless the tree's owner breaks the
+    /// locks. On success the locks end. When locks are broken, the subtree is not searched, so locks below a directory
+    /// stay with their files.
     pub(crate) fn pass_locks(
         &mut self,
         user: UserId,
@@ -158,7 +159,7 @@ impl Change<'_> {
         Ok(self.end_lock(entry)?)
     }
 
-    /// Ends the locks whose holders may no longer write there, so that they do not come back with the right.
+    /// Ends an entry's void locks, so that they are not revived when the permission returns.
     pub(crate) fn end_void_lock(&mut self, entry: &Entry) -> Result<(), Fault> {
         let standing = rules::standing_locks(self.store, entry)?;
         if standing.first().is_some_and(|lock| !lock.shared) {
@@ -184,7 +185,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// The same for the locks of one user, in any tree.
+    /// Deletes the void locks of one user, in all trees.
     pub(crate) fn revoke_locks_of(&mut self, user: UserId) -> Result<(), Stop> {
         let held = tables::locks_of(self.store, user, Fence(0), MAX_REVOKED_LOCKS)?;
         if held.is_empty() || !rules::has_strict_locks(self.store)? {

@@ -24,7 +24,7 @@ impl Change<'_> {
         Ok(tables::schema(self.store)? >= Some(Schema::THIRD))
     }
 
-    /// The model by which commands are judged from schema 3 on.
+    /// The redundancy model that commands use from schema 3 on.
     pub(crate) fn redundancy(&self) -> Result<Option<RedundancyModel>, Fault> {
         self.knows_zones()?.then(|| RedundancyModel::read(self.store)).transpose()
     }

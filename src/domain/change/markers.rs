@@ -12,13 +12,13 @@ use crate::{Fault, FileId, RejectionKind, UserId, Version};
 
 /// One step of a recursive delete stops after this many rows. The directories that it has emptied by then come on top.
 const STEP_ROWS: usize = 500;
-/// The entry, both of its names, its previous version and its directory's counts.
+/// Rows touched per entry: the entry, both of its names, its previous version and its directory's counts.
 const ROWS_OF_ENTRY: usize = 5;
-/// The same with a lock, or with a replaced null version and its content.
+/// Rows touched per entry that has a lock, or a null version to replace.
 const MAX_ROWS_OF_ENTRY: usize = 30;
-/// Grants that end at once. Each has two rows.
+/// Maximum grants removed from an entry per step. Each has two rows.
 const MAX_GRANTS: usize = 100;
-/// Names that one look into a directory reads.
+/// Names read per directory scan.
 const PAGE: usize = 32;
 
 /// One bounded step of a delete.
@@ -128,7 +128,7 @@ impl Change<'_> {
         Ok(tables::link(self.store, entry)?)
     }
 
-    /// Revives a file and the deleted directories among `above`, which are given nearest first.
+    /// Revives a file and the deleted directories among `ancestors`, which are given nearest first.
     pub(super) fn undelete(&mut self, entry: &mut Entry, above: &[FileId]) -> Result<(), Stop> {
         for id in above.iter().rev() {
             let mut directory = tables::known_entry(self.store, *id)?;
@@ -139,7 +139,8 @@ impl Change<'_> {
         self.revive(entry)
     }
 
-    /// Refuses to move names between the tables while the walk of an account removal is below `above`, since it could miss them.
+    /// Refuses to move names between the tables while an account removal is walking one of `ancestors`, since the walk
+    /// could miss them.
     pub(super) fn check_not_in_handover(&self, above: &[FileId]) -> Result<(), Stop> {
         let removals = tables::removals(self.store)?;
         let walking = removals.iter().any(|(_, removal)| !removal.walked && above.contains(&removal.root));

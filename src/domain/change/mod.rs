@@ -43,30 +43,30 @@ use super::rules::{self, Reached, Retained};
 use super::terms::{LockProof, Policy};
 use super::{ClusterTime, Fault, Store, WallTime};
 
-/// What every command knows.
+/// The store, clocks and request context with which one command is applied.
 pub(crate) struct Change<'a> {
     pub(crate) store: &'a mut dyn Store,
     /// Cluster time as of this entry.
     pub(crate) now: ClusterTime,
     pub(crate) wall: WallTime,
     pub(crate) policy: Policy,
-    /// Tokens of locks that the request shows.
+    /// The lock tokens that the request presents.
     pub(crate) shown: Vec<LockProof>,
     /// See `Operation::keeps_parents`.
     pub(crate) keeps_parents: bool,
-    /// Something was deleted because something else came to its place.
+    /// Whether the command deleted an entry in order to replace it.
     pub(crate) replaced: bool,
-    /// Names of accounts that went because nobody used them.
+    /// Names of the accounts that the command removed as unused.
     pub(crate) unused: Vec<String>,
 }
 
 impl Change<'_> {
-    /// The wall clock's reading `ms` milliseconds after this entry, for people to see.
+    /// The wall-clock time `ms` milliseconds after this entry, for display.
     pub(crate) fn wall_in(&self, ms: u64) -> WallTime {
         WallTime(self.wall.0.saturating_add(ms))
     }
 
-    /// For how long an entry, and what it was, is kept.
+    /// The retention settings in effect for an entry and its old versions.
     pub(crate) fn retained(&self, reached: &Reached) -> Result<Retained, Fault> {
         rules::retained(self.store, &self.policy, reached.directories())
     }

@@ -1,4 +1,4 @@
-//! Uploads in parts: parts that come and are replaced, and what becomes of them.
+//! Adds, replaces and releases the parts of multipart uploads.
 
 use super::Change;
 use super::contents::rows_of;
@@ -8,11 +8,11 @@ use crate::simulation::tuned_count;
 use crate::stop::{Stop, astray};
 use crate::{ClusterTime, ContentId, Fault, FileId, Outcome, UserId, backup_retention, rules, tables};
 
-/// Pieces or parts that one look reads.
+/// Pieces or parts read per scan.
 const LOOK: usize = 256;
 
 impl Change<'_> {
-    /// An upload in parts that its user may go on with, and what its content comes to so far.
+    /// Loads a multipart upload that the user may continue, with the current totals of its content.
     pub(crate) fn known_parts(&self, user: UserId, id: ContentId) -> Result<(Upload, Parts, Pieces), Stop> {
         let (upload, parts) = rules::known_parts(self.store, user, id)?;
         let content = tables::known_content(self.store, id)?;
@@ -22,7 +22,7 @@ impl Change<'_> {
         }
     }
 
-    /// The same where parts may still come.
+    /// Loads a multipart upload and checks that it accepts part `number`.
     pub(crate) fn open_parts(&self, user: UserId, id: ContentId, number: u32) -> Result<(Upload, Parts), Stop> {
         let (upload, parts, _) = self.known_parts(user, id)?;
         rules::check_open_for(&parts, number)?;
@@ -44,13 +44,13 @@ impl Change<'_> {
         tables::put_content(self.store, id, &content)
     }
 
-    /// Puts a part of one extent.
+    /// Stores the content of a single-extent part.
     pub(crate) fn put_part_content(&mut self, id: ContentId, upload: ContentId, extent: Extent) -> Result<(), Stop> {
         self.put_new_content(id, FileId(0), Some(upload), extent)
     }
 
-    /// Takes a part in, whose content is there, in place of the one of that number. `upload` and `parts` are as
-    /// `open_parts` found them.
+    /// Adds a part whose content is already stored, replacing any part of that number. `upload` and `parts` come from
+    /// `open_parts`.
     pub(crate) fn place_part(
         &mut self,
         (user, id): (UserId, ContentId),
@@ -76,8 +76,8 @@ impl Change<'_> {
         Ok(super::parts_outcome(id, &upload, &parts))
     }
 
-    /// Takes back the one name of a part's content. Nobody ever reads a part by itself, so what it has goes as of `since`.
-    /// Answers with the rows that it touched.
+    /// Removes the only reference to a part's content. A part is never read on its own, so its linger period starts at
+    /// `since`. Returns the number of rows touched.
     pub(crate) fn drop_part(&mut self, id: ContentId, since: ClusterTime) -> Result<usize, Fault> {
         let Some(mut content) = tables::content(self.store, id)?.filter(|content| !content.is_dead()) else {
             return Ok(0);
@@ -98,7 +98,7 @@ impl Change<'_> {
         Ok(2)
     }
 
-    /// As `bury`: drops pieces of a content, and then parts that never became any.
+    /// `reap_content` for a multipart content: drops its pieces, and then the parts that never became pieces.
     pub(super) fn bury_pieces(
         &mut self,
         id: ContentId,

@@ -8,9 +8,9 @@ use crate::rows::{Content, Counted, Slice};
 use crate::stop::{Stop, require};
 use crate::{ContentId, Fault, RejectionKind, UserId, tables};
 
-/// Room for a file that fills the quota, its compacted form, and the partly overwritten blobs between the two.
+/// Allows for a file that fills the quota, its compacted form, and the partly overwritten blobs between the two.
 const QUOTA_FACTOR: u64 = 4;
-/// Replaced data counts until its tree has lingered, so even a small file that is written quickly needs much room.
+/// Replaced data counts until its tree has lingered, so even a small file that is written quickly needs much space.
 const ALLOWANCE: u64 = 64 << 30;
 
 impl Change<'_> {

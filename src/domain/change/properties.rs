@@ -1,4 +1,4 @@
-//! Properties, which go wherever their entry goes: they are under its id.
+//! Properties of entries. They are keyed by the entry's id, so they follow it through moves.
 
 use super::Change;
 use crate::rows::{Entry, Property, PropertySum};
@@ -6,7 +6,7 @@ use crate::stop::Stop;
 use crate::{Fault, FileId, rules, tables};
 
 impl Change<'_> {
-    /// Sets and removes properties of an entry, and writes its row where their sum changes.
+    /// Sets and removes properties of an entry, and writes its row if the property totals change.
     pub(crate) fn set_properties(
         &mut self,
         entry: &mut Entry,
@@ -32,9 +32,9 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Takes a property out of the sum, if it is there.
+    /// Subtracts a property from the totals. Returns whether the property exists.
     fn forget_property(&self, id: FileId, name: &str, sum: &mut PropertySum) -> Result<bool, Fault> {
-        // Most entries have none.
+        // Most entries have no properties.
         let known = if sum.names > 0 { tables::property(self.store, id, name)? } else { None };
         if let Some(value) = &known {
             sum.take(name, value);
@@ -42,7 +42,7 @@ impl Change<'_> {
         Ok(known.is_some())
     }
 
-    /// Gives an entry the properties of another, in the place of its own.
+    /// Replaces the properties of `to` with those of `from`.
     pub(crate) fn copy_properties(&mut self, from: &Entry, to: &mut Entry) -> Result<(), Fault> {
         if from.file_id == to.file_id || (from.properties.is_none() && to.properties.is_none()) {
             return Ok(());
@@ -57,7 +57,7 @@ impl Change<'_> {
         tables::put_entry(self.store, to)
     }
 
-    /// Removes all properties of an entry that goes. Answers with the number of rows.
+    /// Removes all properties of an entry. Returns the number of rows deleted.
     pub(crate) fn drop_properties(&mut self, entry: &Entry) -> Result<usize, Fault> {
         if entry.properties.is_none() {
             return Ok(0);

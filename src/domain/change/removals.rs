@@ -1,12 +1,12 @@
 //! Accounts that are being removed.
 //!
-//! What an account has may be a million files, each of which says whose it is. So the first command says who the heir is,
-//! and hangs the account's root into the heir's tree, or trash, as a directory: one row, and everything is where it
-//! will be. Then a walk below it goes on in batches, and writes the heir into each entry. Until it is done `rules` take
-//! what is the account's for the heir's, and nothing is moved or removed there that the walk would miss. Room is
-//! the heir's from the first command on.
+//! An account may have a million files, each of which records its owner. The first command therefore only records the
+//! heir and links the account's root into the heir's tree or trash, which moves everything with one row. A batched walk
+//! then rewrites the owner of each entry. Until it finishes, `rules` treats the account's entries as the heir's, and
+//! rejects moves and removals that would hide entries from the walk. Usage is charged to the heir from the first
+//! command on.
 //!
-//! Removing the entries and making them anew for the heir was considered: it would lose ids, versions, grants and locks.
+//! Recreating the entries for the heir would lose ids, versions, grants and locks.
 
 use super::Change;
 use crate::rows::{Bucket, DOOMED, Entry, Lock, NO_PARENT, Removal, Retention, Usage, User};
@@ -15,23 +15,23 @@ use crate::tables::{self, keys};
 use crate::terms::PathRef;
 use crate::{Fault, Fence, FileId, FilePath, RejectionKind, UserId, rules};
 
-/// Names that one look into a directory reads.
+/// Names read per directory scan.
 const LOOK: usize = 32;
-/// Looks of one command: going into a directory changes no row.
+/// Maximum scans per command. The row limit does not bound them, because entering a directory changes no row.
 const MAX_LOOKS: u32 = 250;
-/// What one step takes of locks, grants, entries of the trash; and of uploads.
+/// Locks, grants, trashed entries and sessions removed per step, of each kind.
 const BATCH: usize = 50;
 const UPLOADS: usize = 10;
-/// Names that are tried for the directory.
+/// Maximum names tried for the directory in the heir's tree.
 const MAX_NAMES: u32 = 100;
 
 impl Change<'_> {
-    /// Whose room an entry of this owner takes.
+    /// The user who is charged for this owner's entries: the heir during a removal, and otherwise the owner.
     pub(crate) fn payer(&self, owner: UserId) -> Result<UserId, Fault> {
         Ok(tables::removal(self.store, owner)?.map_or(owner, |removal| removal.heir))
     }
 
-    /// So many files are not the account's any more that is being removed.
+    /// Subtracts `files` from the number of files that an account under removal still owns.
     pub(crate) fn count_left(&mut self, user: UserId, files: u64) -> Result<(), Fault> {
         if files > 0
             && let Some(mut removal) = tables::removal(self.store, user)?
@@ -42,7 +42,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// `trash_of` has it all in that admin's trash, rather than the heir's tree.
+    /// Starts removing an account. With `trash_of`, its files go to that admin's trash instead of the heir's tree.
     pub(crate) fn begin_removal(&mut self, user: User, heir: &User, trash_of: Option<UserId>) -> Result<(), Stop> {
         self.end_access(user.user_id)?;
         self.leave_groups(user.user_id)?;
@@ -81,7 +81,7 @@ impl Change<'_> {
         Ok(tables::put_user(self.store, &user)?)
     }
 
-    /// Makes what was a root a directory of the heir's.
+    /// Turns the removed account's root into a top-level directory of the heir.
     fn hang_below(&mut self, name: &str, mut root: Entry, user: &User, heir: &User) -> Result<(), Stop> {
         for number in 1..=MAX_NAMES {
             let name = if number == 1 { format!("/{name}") } else { format!("/{name}-{number}") };
@@ -100,7 +100,7 @@ impl Change<'_> {
         Err(reject(RejectionKind::AlreadyExists, detail))
     }
 
-    /// Goes on until about `limit` rows were touched.
+    /// Continues a removal until about `limit` rows have been touched.
     pub(crate) fn go_on_with_removal(
         &mut self,
         user: UserId,
@@ -120,7 +120,7 @@ impl Change<'_> {
             tables::put_removal(self.store, user, &removal)?;
             *rows = rows.saturating_add(1);
         }
-        // Files of the account that are doomed still count by it.
+        // Files that await reaping need the removal row to be credited to the heir's usage.
         let gone = removal.files == 0 || !tables::has_children(self.store, DOOMED)?;
         if removal.walked && gone && *rows < limit {
             tables::delete_removal(self.store, user)?;
@@ -133,7 +133,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Ends some of what the account holds elsewhere. Whether there was any.
+    /// Removes a batch of the account's locks, grants, uploads, trash and sessions. Returns whether there were any.
     fn end_what_is_held(&mut self, user: UserId, rows: &mut u32) -> Result<bool, Fault> {
         let before = *rows;
         for (fence, file) in tables::locks_of(self.store, user, Fence(0), BATCH)? {
@@ -141,7 +141,7 @@ impl Change<'_> {
                 Some(lock) if (lock.owner, lock.fence) == (user, fence) => {
                     tables::delete_lock(self.store, file, &lock)?;
                 }
-                // It would be found again and again.
+                // A dangling index row would otherwise be found on every pass.
                 _ => self.store.delete(crate::Table::LocksByOwner, &keys::lock_by_owner(user, fence))?,
             }
             *rows = rows.saturating_add(4);
@@ -167,7 +167,7 @@ impl Change<'_> {
         Ok(*rows > before)
     }
 
-    /// Writes the heir into entries below what was the root, directories before what is in them.
+    /// Makes the heir the owner of the entries below the former root, in pre-order.
     fn walk_removal(&mut self, user: UserId, removal: &mut Removal, limit: u32, rows: &mut u32) -> Result<(), Fault> {
         let start = keys::entry(removal.root).to_vec();
         let mut from = removal.through.take().unwrap_or_else(|| start.clone());
@@ -175,7 +175,7 @@ impl Change<'_> {
             if *rows >= limit {
                 break;
             }
-            // What is doomed goes as the account's. It may have come there since.
+            // A tree that awaits reaping needs no new owner. It may have been deleted since the last batch.
             let root = tables::entry(self.store, removal.root)?;
             if root.is_none_or(|root| root.parent == DOOMED) {
                 removal.walked = true;
@@ -190,7 +190,7 @@ impl Change<'_> {
                 }
                 from = match tables::entry(self.store, directory)? {
                     Some(entry) if entry.parent != NO_PARENT => keys::after(&tables::name_key(&entry)),
-                    // It was removed meanwhile, and with it the way back: once more from the front.
+                    // The directory has been removed, so its parent is unknown: restart from the root.
                     _ => start.clone(),
                 };
                 continue;
@@ -215,12 +215,12 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Makes an entry the heir's, with what is kept of it elsewhere. Its own row is the caller's to write. How many rows
-    /// that takes.
+    /// Transfers an entry and its related rows to the heir, and returns the number of rows touched. The caller writes
+    /// the entry's row.
     fn hand_over_entry(&mut self, entry: &mut Entry, user: UserId, heir: UserId) -> Result<u32, Fault> {
         let id = entry.file_id;
         entry.owner = heir;
-        // Who owns it needs no grant.
+        // An owner needs no grant.
         tables::delete_grant(self.store, heir, id)?;
         if rules::may_be_locked(self.store, entry)? {
             let locks = tables::locks(self.store, id)?;

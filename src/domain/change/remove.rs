@@ -1,18 +1,18 @@
-//! The end of one entry, with all the rows that are about it.
+//! Removes one entry with all its related rows.
 
 use super::Change;
 use crate::rows::{Entry, EntryKind};
 use crate::stop::settle;
 use crate::{Fault, FilePath, rules, tables};
 
-/// Rows that the end of an entry touches, grants, properties and versions left aside: entry and name. Those of the parent's
-/// children, of usage and of servers are shared with what goes beside it.
+/// Rows touched by removing an entry, apart from grants, properties and versions: the entry and its name. Child counts,
+/// usage and server rows are shared with other removals.
 const ROWS: u32 = 2;
-/// Four of a lock at the most, and when it ends.
+/// A lock has up to four rows, and one for its expiry.
 const ROWS_OF_LOCK: u32 = 5;
-/// The most rows of an old version: two of its own, its content, a usage, a repair, and three for each of five copies.
+/// Maximum rows of an old version: two of its own, its content, a usage, a repair, and three for each of five copies.
 const MAX_ROWS_OF_VERSION: u32 = 2 + 1 + 1 + 1 + 5 * 3;
-/// Older versions that go at once.
+/// Maximum old versions removed per step.
 pub(crate) const MAX_VERSIONS_AT_ONCE: usize = 8;
 
 /// The rows that putting a file into the trash touches.
@@ -20,17 +20,17 @@ const ROWS_OF_TRASHING: u32 = 8;
 /// How long a locked file that was to be removed stays in the trash. If it is still locked then, it returns there.
 const SPARED_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
-/// What removing an entry came to.
+/// The result of `remove_entry`.
 pub(crate) struct Removal {
-    /// Rows that were touched, or a little more.
+    /// The number of rows touched, slightly overestimated.
     pub(crate) rows: u32,
     /// Whether the entry has left its directory, rather than only some of its grants or versions.
     pub(crate) complete: bool,
 }
 
 impl Change<'_> {
-    /// Removes a file or an empty directory. Where it was shared with more than `max_grants` users, as many grants go
-    /// and the entry stays; so it is with older versions. Properties are few, and go at once.
+    /// Removes a file or an empty directory. If it has more than `max_grants` grants, or too many old versions, only a
+    /// batch of those is removed and the entry stays. Properties are few and are removed at once.
     ///
     /// A file with a locked version goes to its owner's trash instead, because a refusal would block the reaper.
     pub(crate) fn remove_entry(&mut self, entry: &Entry, max_grants: usize) -> Result<Removal, Fault> {

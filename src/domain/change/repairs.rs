@@ -1,12 +1,13 @@
-//! Which extents are owed a repair that no server's counters tell of.
+//! Maintains the list of pending repairs that the servers' counters do not reveal.
 
 use super::Change;
 use crate::rows::{Extent, Repair, RepairReason};
 use crate::{ExtentAt, Fault, tables};
 
 impl Change<'_> {
-    /// An extent is owed a repair while its copies are not right for a reason that no server's counters tell: too few or too
-    /// many are named, one is damaged, or two share a machine needlessly. Writes the extent's row, which says where on the list it stands.
+    /// Lists an extent for repair, or unlists it. It is listed while it references too few or too many copies, a copy
+    /// is damaged, or two share a machine needlessly. Also writes the extent's row, which records its position in the
+    /// list.
     pub(crate) fn settle_repair(&mut self, at: ExtentAt, mut extent: Extent) -> Result<(), Fault> {
         let mut since = self.now;
         if let Some(copies) = extent.owed {

@@ -1,4 +1,4 @@
-//! What a restore puts in, kept as whole as what users make.
+//! Inserts restored rows, with the same invariants as ordinary changes.
 
 use super::Change;
 use crate::attributes::Attributes;
@@ -13,7 +13,7 @@ impl Change<'_> {
         Ok(tables::restore(self.store)?.is_some_and(|restore| !restore.done))
     }
 
-    /// Lets a backup into a cluster that nobody ever used, or the same one again.
+    /// Starts a restore in an unused cluster, or resumes the restore of the same backup.
     pub(crate) fn admit_backup(&mut self, backup: &Sha256) -> Result<Restore, Stop> {
         let refused = |detail: &str| Err(reject(RejectionKind::AlreadyExists, detail));
         match tables::restore(self.store)? {
@@ -26,7 +26,7 @@ impl Change<'_> {
             Some(restore) => Ok(restore),
             None if !rules::is_unused(self.store)? => refused("this cluster is in use: restore into a new cluster"),
             None => {
-                // What the backup has no row of begins at nothing there, and goes on above that all the same.
+                // Counters that have no row in the backup must skip the gap too.
                 tables::put_last_fence(self.store, Fence(GAP))?;
                 for counter in [Counter::File, Counter::User] {
                     let first = counter.peek(self.store)?;
@@ -54,7 +54,7 @@ impl Change<'_> {
         }
     }
 
-    /// Puts an entry where the backup has it. Its parent may come later.
+    /// Links an entry at its position in the backup. Its parent may be restored later.
     pub(crate) fn link_restored(&mut self, entry: &Entry) -> Result<(), Stop> {
         restored::check_entry(entry)?;
         if entry.parent != NO_PARENT {
@@ -85,7 +85,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// A content has come, and what names it comes later.
+    /// Sets a restored content's reference count to zero. The rows that reference it are restored later.
     pub(crate) fn unname_restored(&mut self, id: ContentId) -> Result<(), Stop> {
         let mut content = tables::known_content(self.store, id)?;
         content.refs = 0;
@@ -119,8 +119,8 @@ impl Change<'_> {
         }
     }
 
-    /// A version has come that names a content, which came before. What had no digest because it came in parts has one now:
-    /// a restore sends it in order.
+    /// Adds a restored version's reference to its content, which must precede it. A multipart file without a digest
+    /// gains one, because a restore uploads it sequentially.
     pub(crate) fn name_restored(
         &mut self,
         file: &mut FileVersion,
@@ -142,12 +142,12 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// When something ends that would have ended at `until` in the cluster from which the backup was taken at `taken_at`.
+    /// Converts the expiry time `until`, from a backup taken at `taken_at`, to this cluster's time.
     pub(crate) fn restored_until(&self, until: ClusterTime, taken_at: ClusterTime) -> ClusterTime {
         self.now.plus_ms(until.0.saturating_sub(taken_at.0).clamp(1, restored::MAX_LEFT_MS))
     }
 
-    /// Has a counter give no id below `next` from now on.
+    /// Ensures that a counter issues no id below `next`.
     pub(crate) fn give_none_below(&mut self, counter: Counter, next: u64) -> Result<(), Stop> {
         if counter.peek(self.store)? < next {
             counter.set(self.store, next)?;

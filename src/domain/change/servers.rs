@@ -6,8 +6,8 @@ use crate::stop::{Stop, reject};
 use crate::{Epoch, Fault, RejectionKind, ServerId, tables};
 
 impl Change<'_> {
-    /// Writes a server that may take new files now, or not, other than before. How many can is kept in a row, so that a
-    /// commit need not look at all of them.
+    /// Writes a server whose eligibility for new files may have changed. The number of eligible servers is stored, so
+    /// that a commit need not read all servers.
     pub(crate) fn put_server(&mut self, was_eligible: bool, server: &Server) -> Result<(), Fault> {
         if server.is_eligible() != was_eligible {
             let eligible = tables::eligible(self.store)?;
@@ -22,8 +22,8 @@ impl Change<'_> {
         self.review_machines(&before, server)
     }
 
-    /// The ring is in the order of the ids. A newcomer has the highest and comes last; one that returns comes back to
-    /// where it was, so that the files from before have their backups at their primaries' successors again.
+    /// Inserts a server into the ring, which is ordered by id. A new server comes last. A returning server regains its
+    /// position, so that existing files again have their copies on the primary's successors.
     pub(crate) fn enter_ring(&mut self, id: ServerId) -> Result<(), Fault> {
         let mut ring = tables::ring(self.store)?;
         if let Err(position) = ring.binary_search(&id) {
@@ -43,7 +43,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// The server, if it is still the one that the leader has watched.
+    /// Loads a server, provided that it still serves the epoch that the leader observed.
     pub(crate) fn serving(&self, id: ServerId, epoch: Epoch) -> Result<Server, Stop> {
         tables::server(self.store, id)?.filter(|server| server.serves(epoch)).ok_or_else(|| {
             reject(RejectionKind::StaleState, format!("file server {id} is down or its epoch has changed"))

@@ -1,14 +1,14 @@
-//! What acts for one user: sessions and access keys.
+//! A user's credentials: sessions and access keys.
 
 use super::Change;
 use crate::rows::Token;
 use crate::stop::{Stop, require};
 use crate::{Fault, Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
-/// Sessions that one command ends at most. Above the bound of a user, who may have had more before there was one.
+/// Maximum sessions ended per command. It exceeds the per-user limit, because older state may hold more.
 const BATCH: usize = 2 * rules::MAX_SESSIONS;
 
-/// A login: who, by which token, from where.
+/// The user, token and client of a new session.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Login<'a> {
     pub(crate) user: UserId,
@@ -19,14 +19,14 @@ pub(crate) struct Login<'a> {
 }
 
 impl Change<'_> {
-    /// The session that this login has opened already, where its answer was lost.
+    /// Returns the session that an earlier attempt at this login opened, in case its response was lost.
     pub(crate) fn opened_before(&self, login: Login<'_>) -> Result<Option<Outcome>, Stop> {
         let Some(token) = tables::token(self.store, &login.token_hash)? else { return Ok(None) };
         require(token.user == login.user, RejectionKind::StaleState, "this token is already in use: log in again")?;
         Ok(Some(Outcome::Session { expires_at: token.wall_expires_at }))
     }
 
-    /// Opens a session of a user who has proven to be one.
+    /// Opens a session for an authenticated user.
     pub(crate) fn open_session(&mut self, login: Login<'_>) -> Result<Outcome, Stop> {
         self.make_room_for_session(login.user)?;
         let ttl_ms = self.policy.session_ttl_ms;
@@ -44,7 +44,7 @@ impl Change<'_> {
         Ok(Outcome::Session { expires_at: token.wall_expires_at })
     }
 
-    /// Ends what a user has open, but for one.
+    /// Ends all sessions of a user except `keep`.
     pub(crate) fn end_sessions(&mut self, user: UserId, keep: Option<&Sha256>) -> Result<(), Fault> {
         for hash in tables::sessions_of(self.store, user, &[], BATCH)? {
             if Some(&hash) != keep {
@@ -54,7 +54,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Ends the sessions that were idle for longest, until there is room for another one.
+    /// Ends the least recently used sessions until a new one fits within the limit.
     fn make_room_for_session(&mut self, user: UserId) -> Result<(), Fault> {
         let open = tables::sessions_of(self.store, user, &[], BATCH)?;
         let Some(over) = (open.len() + 1).checked_sub(rules::MAX_SESSIONS).filter(|over| *over > 0) else {
@@ -72,7 +72,7 @@ impl Change<'_> {
         Ok(())
     }
 
-    /// Ends all that acts for a user: every session, and every access key.
+    /// Ends all sessions and access keys of a user.
     pub(crate) fn end_access(&mut self, user: UserId) -> Result<(), Fault> {
         self.end_sessions(user, None)?;
         for key in tables::keys_of(self.store, user, rules::MAX_KEYS)? {

@@ -1,12 +1,12 @@
-//! Walks over all files: their beginning.
+//! Starts sweeps, which are background scans of all files.
 
 use super::Change;
 use crate::rows::{Sweep, SweepKind};
 use crate::{Fault, Schema, tables};
 
 impl Change<'_> {
-    /// Has a walk over all files begin. One that is under way is not begun anew, or none would come to an end where servers
-    /// come and go all the time: it finishes its pass, and another one follows.
+    /// Starts a sweep. A running sweep finishes its pass and then makes another; if it restarted instead, it might
+    /// never finish while servers keep joining and leaving.
     pub(crate) fn begin_sweep(&mut self, kind: SweepKind) -> Result<(), Fault> {
         if let Some(sweep) = tables::sweep(self.store, kind)?.filter(|sweep| !sweep.resting) {
             return tables::put_sweep(self.store, kind, &Sweep { again: true, ..sweep });
@@ -14,9 +14,9 @@ impl Change<'_> {
         self.first_step(kind)
     }
 
-    /// Puts a walk at its beginning.
+    /// Resets a sweep to the start of a pass.
     pub(crate) fn first_step(&mut self, kind: SweepKind) -> Result<(), Fault> {
-        // Its beginning names a walk, so no other may begin at the same time; and cluster time may stand still.
+        // The start time identifies a sweep and must be unique, but cluster time may not advance between commands.
         tables::put_cluster_time(self.store, self.now.plus_ms(1))?;
         let mixed = tables::sweep(self.store, kind)?.is_some_and(|sweep| sweep.mixed);
         let sweep = Sweep { since: self.now, through: None, short: false, resting: false, again: false, mixed };
@@ -33,9 +33,9 @@ impl Change<'_> {
         self.begin_sweep(SweepKind::Copies)
     }
 
-    /// What rests for want of servers may go on when one has joined, or has room again. A walk that is under way is followed
-    /// by another one: what it has passed by might be helped now, and a part of it may be in the works by what was known
-    /// before.
+    /// Wakes sweeps that were paused for lack of servers, after a server has joined or regained free space. A running
+    /// sweep gets another pass: extents that it skipped may be repairable now, and work in flight may be based on the
+    /// earlier state.
     pub(crate) fn wake_sweeps(&mut self) -> Result<(), Fault> {
         if tables::sweep(self.store, SweepKind::Copies)?.is_some() {
             self.begin_sweep(SweepKind::Copies)?;

@@ -7,11 +7,11 @@ use crate::stop::{Stop, astray};
 use crate::tables::{self, Ending};
 use crate::{ContentId, Fault, FileId, Outcome, UserId, rules};
 
-/// An upload ends after so long, whatever is added.
+/// Maximum lifetime of an upload, regardless of activity.
 const LONGEST_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
 impl Change<'_> {
-    /// An upload in order that its user may go on with, with what its content comes to so far.
+    /// Loads a sequential upload that the user may continue, with its content and current totals.
     pub(crate) fn known_upload(&self, user: UserId, id: ContentId) -> Result<(Upload, Content, Run), Stop> {
         let upload = rules::known_stream(self.store, user, id)?;
         rules::denied_operations::check_upload(self.store, user, &upload, Action::PutObject)?;
@@ -36,7 +36,7 @@ impl Change<'_> {
         tables::put_content(self.store, id, &content)
     }
 
-    /// Writes an upload that was added to, which ends so much later.
+    /// Writes an upload and moves its expiry to `idle_ms` from now, within its maximum lifetime.
     pub(crate) fn prolong(
         &mut self,
         user: UserId,
@@ -51,7 +51,7 @@ impl Change<'_> {
         tables::put_upload(self.store, user, id, upload)
     }
 
-    /// Takes an upload from those of its user, with the room that it took. What becomes of its content is the caller's.
+    /// Deletes an upload's row and releases its quota. The caller deals with its content.
     pub(crate) fn close_upload(
         &mut self,
         user: UserId,
@@ -67,7 +67,7 @@ impl Change<'_> {
         tables::put_usage(self.store, payer, &usage)
     }
 
-    /// Gives an upload up. Whether there was one.
+    /// Aborts an upload. Returns whether it existed.
     pub(crate) fn end_upload(&mut self, user: UserId, id: ContentId) -> Result<bool, Fault> {
         let Some(upload) = tables::upload(self.store, user, id)? else { return Ok(false) };
         let bytes = match &upload.parts {
@@ -80,13 +80,13 @@ impl Change<'_> {
     }
 }
 
-/// What whoever sends an upload is told.
+/// The outcome that reports an upload's offset and expiry to the client.
 pub(crate) fn upload_outcome(id: ContentId, upload: &Upload, run: Run) -> Outcome {
     let offset = run.size.saturating_add(upload.tail.len() as u64);
     Outcome::Upload { upload_id: id, offset, expires_at: upload.wall_expires_at }
 }
 
-/// The same of an upload in parts: what they come to.
+/// Like `upload_outcome` for a multipart upload. The offset is the total size of the parts.
 pub(crate) fn parts_outcome(id: ContentId, upload: &Upload, parts: &Parts) -> Outcome {
     Outcome::Upload { upload_id: id, offset: parts.bytes, expires_at: upload.wall_expires_at }
 }

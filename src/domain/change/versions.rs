@@ -1,4 +1,4 @@
-//! What becomes of what a file was.
+//! Adds file versions, retains or drops old ones, and accounts for their usage.
 
 use super::{Change, Deletion};
 use crate::response::Access;
@@ -8,15 +8,15 @@ use crate::stop::{Stop, astray, require, settle};
 use crate::terms::{LockProof, NewContent, NewLock};
 use crate::{ContentId, Fault, FileId, FilePath, Outcome, RejectionKind, UserId, Version, id_floor, rules, tables};
 
-/// Old versions that one update drops: more than one only after fewer were to be kept than before.
+/// Maximum old versions dropped per update. More than one is dropped only after the retention limit was lowered.
 const MAX_DROPPED: usize = 8;
-/// Versions that one update looks for, since some may have ended.
+/// Maximum version numbers probed per update, since some versions may have expired.
 const MAX_LOOKS: usize = 32;
-/// Of no more versions than these the oldest is found in one look: between two there may be any number that have ended.
+/// Up to this many versions, the oldest is found with one scan. The gaps between their numbers can be of any size.
 const FEW: u64 = 64;
 
 impl Change<'_> {
-    /// Puts what a command brings where `rules::place` has found room for it.
+    /// Stores new content as a file at the destination that `rules::resolve_destination` returned.
     pub(crate) fn store_at(
         &mut self,
         found: Found,
@@ -32,8 +32,8 @@ impl Change<'_> {
         self.stat(&entry, path, access)
     }
 
-    /// Puts a file where `rules::place` has found room for it: a new one, or the next version of the one that is there. The
-    /// content's row is the caller's. With `locked` it is the user's to write from there on.
+    /// Creates a file, or adds a version to the existing file, at the destination that `rules::resolve_destination`
+    /// returned. With `locked`, it also locks the file for the user. The caller writes the content's row.
     pub(crate) fn place_file(
         &mut self,
         found: Found,
@@ -214,8 +214,8 @@ impl Change<'_> {
         Ok(tables::put_entry(self.store, entry)?)
     }
 
-    /// Drops the oldest versions of a file until `keep` are left, or `most` are dropped. The caller writes the entry's row.
-    /// Answers with the number dropped.
+    /// Drops the oldest versions of a file until `keep` are left, or `limit` are dropped. The caller writes the entry's
+    /// row. Returns the number dropped.
     pub(crate) fn drop_versions(
         &mut self,
         id: FileId,
@@ -262,7 +262,8 @@ impl Change<'_> {
         Ok(high)
     }
 
-    /// Drops versions of a file that goes, at most `most`, whatever lies between them. Answers with the number dropped.
+    /// Drops up to `limit` versions of a file that is being removed, regardless of gaps in their numbers. Returns the
+    /// number dropped.
     pub(crate) fn drop_any_versions(
         &mut self,
         id: FileId,
@@ -274,7 +275,7 @@ impl Change<'_> {
         if dropped > 0 || file.kept == 0 {
             return Ok(dropped);
         }
-        // The oldest are too far away to be found by their numbers: from the other end.
+        // The gap is too wide to find the oldest versions by number, so scan from the newest.
         let newest = tables::versions_below(self.store, id, file.current.version, most)?;
         // Oldest first, because releasing a version can change the row of the one before it.
         for old in newest.iter().rev() {
@@ -361,14 +362,14 @@ impl Change<'_> {
         tables::put_entry(self.store, &entry)
     }
 
-    /// Counts what comes into a user's tree, where it may.
+    /// Checks the owner's quota and adds to the usage.
     pub(crate) fn use_room(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), Stop> {
         let usage = tables::usage(self.store, self.payer(owner)?)?;
         rules::check_room(&usage, &self.policy, bytes, files)?;
         Ok(self.count_room(owner, bytes, files)?)
     }
 
-    /// Counts what is in a user's tree.
+    /// Adds to the owner's usage without checking the quota.
     pub(crate) fn count_room(&mut self, owner: UserId, bytes: u64, files: u64) -> Result<(), Fault> {
         let payer = self.payer(owner)?;
         let mut usage = tables::usage(self.store, payer)?;

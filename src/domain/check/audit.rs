@@ -1,4 +1,4 @@
-//! Who did what: the chain of it.
+//! Checks the audit log's hash chain.
 
 use super::Report;
 use crate::record::Record;

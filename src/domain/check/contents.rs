@@ -1,4 +1,4 @@
-//! Contents, their extents, and which copies extents name.
+//! Checks contents, their extents, and the copies that extents reference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,19 +9,19 @@ use crate::rows::{Content, ContentState, Extent, Layout, Placement, Tally};
 use crate::tables::{self, MAX_COPIES, keys};
 use crate::{ExtentAt, Fault, ReadStore, ServerId, Table, rules};
 
-/// What the extents name at one server.
+/// Totals of the copies that extents reference on one server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Named {
     pub(super) all: Tally,
-    /// As much of it as a recount has come past.
+    /// The copies that a running recount has already covered.
     pub(super) recounted: Tally,
-    /// The same once the server vouches for what it held.
+    /// The totals that will apply once the server confirms its earlier copies.
     pub(super) confirmed: Tally,
 }
 
 type Held = BTreeMap<ServerId, Named>;
 
-/// `named` has all references to contents except those of slices.
+/// `references` has all references to contents except those of slices.
 pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fault> {
     let (mut held, mut refs) = (Held::new(), Refs::default());
     let (mut dead_contents, mut listed) = (Refs::default(), Refs::default());
@@ -124,7 +124,7 @@ pub(super) fn check(report: &mut Report<'_>, mut named: Refs) -> Result<Held, Fa
     Ok(held)
 }
 
-/// Which copies an extent names.
+/// Checks an extent's copies and adds them to `tallies`.
 fn copies(
     report: &mut Report<'_>,
     store: &dyn ReadStore,

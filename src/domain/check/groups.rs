@@ -1,4 +1,4 @@
-//! Groups and who is in them.
+//! Checks groups and their members.
 
 use super::Report;
 use crate::record::Record;

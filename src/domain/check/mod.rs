@@ -1,8 +1,7 @@
-//! The invariants of the state, each by name.
+//! Checks the named invariants of the state.
 //!
-//! It only reads, a page at a time, and keeps nothing but a few numbers per file server: it runs over a snapshot of
-//! any size. Each table is looked at from its own side, so that of two rows that must name one another a missing one
-//! is found whichever it is.
+//! The check is read-only and paged, and keeps only a few numbers per file server, so it handles a snapshot of any
+//! size. Rows that must reference each other are checked from both tables, so that either missing row is detected.
 
 mod audit;
 mod buckets;
@@ -32,7 +31,7 @@ pub struct Violation {
     pub detail: String,
 }
 
-/// More are not told: a state that is broken in so many places is broken as a whole.
+/// The check stops at this many violations, since more would add no useful information.
 const MAX_VIOLATIONS: usize = 1000;
 /// Rows that are read at once.
 const PAGE: usize = 1024;
@@ -64,7 +63,7 @@ struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
-    /// Notes a violation unless `holds`.
+    /// Records a violation unless `holds` is true.
     fn expect(&mut self, invariant: &'static str, holds: bool, detail: impl FnOnce() -> String) {
         if !holds && self.violations.len() < MAX_VIOLATIONS {
             self.violations.push(Violation { invariant, detail: detail() });

@@ -10,14 +10,14 @@ use crate::{ContentId, Fault, ReadStore, Table};
 /// Rows that are read at once.
 const PAGE: usize = 256;
 
-/// Adds what parts and pieces name.
+/// Checks parts and pieces, and adds their references to `refs`.
 pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Fault> {
     report.each(Table::Parts, |report, store, key, value| {
         let (upload, number) = keys::read_part(key)?;
         let part = Part::from_bytes(value)?;
         refs.add(part.content_id, 1);
         let whole = tables::content(store, upload)?;
-        // The reaper takes the parts of an upload that has ended.
+        // The parts of an ended upload remain until the reaper removes them.
         let holds =
             whole.is_some_and(|whole| whole.state != ContentState::Sealed && matches!(whole.layout, Layout::Pieces(_)));
         report.expect("parts_are_of_uploads", holds, || format!("part {number} of {upload}"));
@@ -49,7 +49,7 @@ pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs) -> Result<(), Faul
     })
 }
 
-/// Whether the pieces of a content follow each other, and come to what it says.
+/// Checks that a content's pieces are contiguous and match its recorded totals.
 pub(super) fn check_pieces(
     report: &mut Report<'_>,
     store: &dyn ReadStore,
@@ -77,7 +77,7 @@ pub(super) fn check_pieces(
     Ok(())
 }
 
-/// A part is named once, by its upload or the content that this has become.
+/// Checks that a part has one reference, from its upload or from the completed content.
 pub(super) fn check_part_of(
     report: &mut Report<'_>,
     store: &dyn ReadStore,
@@ -93,7 +93,7 @@ pub(super) fn check_part_of(
     Ok(())
 }
 
-/// Whether an upload has the parts that it says, and its content is as far as that. Answers with how many bytes they have.
+/// Checks an upload's parts and pieces against its recorded totals. Returns their size in bytes.
 pub(super) fn check_upload(
     report: &mut Report<'_>,
     store: &dyn ReadStore,

@@ -10,7 +10,7 @@ use crate::{Fault, Table, rules};
 pub(super) fn check(report: &mut Report<'_>) -> Result<(), Fault> {
     report.each(Table::Properties, |report, store, key, _| {
         let (id, name) = keys::read_property(key)?;
-        // Whose sum is none is asked for none: the other side would pass these by.
+        // The pass over entries below skips those without property totals, and would miss these rows.
         let counted = tables::entry(store, id)?.is_some_and(|entry| entry.properties.is_some());
         report.expect("properties_are_of_entries", counted, || format!("entry {id}: property {name:?}"));
         let valid = settle(rules::check_property_name(&name))?.is_ok();

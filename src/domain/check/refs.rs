@@ -1,9 +1,9 @@
-//! How often contents are named.
+//! Compares reference counts in constant memory.
 
 use crate::ContentId;
 
-/// How often contents are said to be named. The sums are of a mix of the ids, so that a reference to one content cannot
-/// stand for one to another; a map of all contents would not fit into memory.
+/// The sum of hashed content ids, each weighted by its reference count. Hashing keeps a reference to one content from
+/// compensating for another. A map of all contents would not fit into memory.
 #[derive(Default, PartialEq, Eq)]
 pub(super) struct Refs(u128);
 

@@ -1,4 +1,4 @@
-//! What directories keep otherwise than the policy says.
+//! Checks per-directory retention settings.
 
 use super::Report;
 use crate::record::Record;

@@ -1,4 +1,4 @@
-//! File servers, the ring, and what is owed to files.
+//! Checks file servers, the ring, pending repairs and garbage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -54,7 +54,7 @@ pub(super) fn check(report: &mut Report<'_>, held: &BTreeMap<ServerId, Named>) -
     report.each(Table::MemberKeys, |report, _, key, value| {
         let uuid = keys::read_member_key(key)?;
         let row = MemberKey::from_bytes(value)?;
-        // One that has ended is not looked at again; its row keeps it until the next one comes.
+        // An expired token is ignored. It stays in the row until the next token is used.
         for used in row.used.iter().filter(|used| used.ends_at > now) {
             report.expect("a_join_token_is_used_once", tokens.insert(used.token), || format!("{uuid}: {}", used.token));
         }

@@ -1,4 +1,4 @@
-//! What ends, how far the leader's jobs have come, and what bootstrap fixed.
+//! Checks expiries, the cursors of the leader's jobs, and the rows that bootstrap creates.
 
 use super::Report;
 use crate::record::Record;

@@ -101,7 +101,7 @@ fn counted(report: &mut Report<'_>, table: Table, found: Option<(FileId, u64)>) 
     Ok(())
 }
 
-/// Where an entry is.
+/// Checks an entry's name and its relation to its parent.
 fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     if entry.parent == NO_PARENT {
@@ -161,7 +161,7 @@ fn place(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Resul
     ancestors(report, store, entry)
 }
 
-/// Whether what is the one's becomes the other's, or was to and is doomed.
+/// Whether `to` is inheriting the entries of `from`, or `from` is already removed and its entries await reaping.
 fn hands_over(store: &dyn ReadStore, from: UserId, to: UserId) -> Result<bool, Fault> {
     Ok(match tables::removal(store, from)? {
         Some(removal) => removal.heir == to,
@@ -169,7 +169,7 @@ fn hands_over(store: &dyn ReadStore, from: UserId, to: UserId) -> Result<bool, F
     })
 }
 
-/// Follows the parents up to a root or to what is deleted.
+/// Checks the chain of parents up to a root, the trash or `REAP_PARENT`.
 fn ancestors(report: &mut Report<'_>, store: &dyn ReadStore, entry: &Entry) -> Result<(), Fault> {
     let id = entry.file_id;
     let (mut components, mut bytes) = (1, 1 + entry.name.len());

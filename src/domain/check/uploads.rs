@@ -1,4 +1,4 @@
-//! What is being sent, and what long reads keep.
+//! Checks uploads and the pins of long reads.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::tables::{self, Ending, keys};
 use crate::terms::EXTENT_UNIT;
 use crate::{Fault, ReadStore, Table, UserId};
 
-/// What a user's tree and uploads come to.
+/// The computed usage of a user's tree and uploads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Sum {
     pub(super) bytes: u64,
@@ -20,12 +20,12 @@ pub(super) struct Sum {
 
 pub(super) type Sums = BTreeMap<UserId, Sum>;
 
-/// Who pays for what an account has.
+/// The user who is charged for this owner's entries.
 pub(super) fn payer(store: &dyn ReadStore, owner: UserId) -> Result<UserId, Fault> {
     Ok(tables::removal(store, owner)?.map_or(owner, |removal| removal.heir))
 }
 
-/// Adds what uploads name and take.
+/// Checks uploads and pins, and adds the uploads' references and usage to `refs` and `sums`.
 pub(super) fn check(report: &mut Report<'_>, refs: &mut Refs, sums: &mut Sums) -> Result<(), Fault> {
     report.each(Table::Uploads, |report, store, key, value| {
         let (user, id) = keys::read_upload(key, Table::Uploads)?;

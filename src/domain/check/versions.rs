@@ -1,4 +1,4 @@
-//! What names contents: versions, old and current. And whose they are.
+//! Checks current and old versions, the trash and each owner's usage.
 
 use super::refs::Refs;
 use super::uploads::{Sum, Sums, payer};
@@ -10,7 +10,7 @@ use crate::stop::settle;
 use crate::tables::{self, Ending, keys};
 use crate::{Fault, FileId, ReadStore, Table, UserId, Version, rules};
 
-/// Answers with how often contents are named.
+/// Returns the references to contents that were found.
 pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
     let (mut refs, mut sums) = (Refs::default(), Sums::new());
     report.each(Table::Entries, |report, store, _, value| {
@@ -70,7 +70,7 @@ pub(super) fn check(report: &mut Report<'_>) -> Result<Refs, Fault> {
         });
         Ok(())
     })?;
-    // An empty file of no bytes is a file.
+    // Even an empty file counts, so its owner needs a usage row.
     let uncounted: Vec<_> = sums.keys().collect();
     report
         .expect("usage_adds_up", uncounted.is_empty(), || format!("the usage of users {uncounted:?} is not recorded"));

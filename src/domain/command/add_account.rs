@@ -6,7 +6,7 @@ use crate::stop::{Stop, astray};
 use crate::{Outcome, Sha256, UserId, rules, tables};
 
 record! {
-    /// A new account without a password. Its user sets one by a one-time code.
+    /// Creates an account without a password. Its user sets the password with a one-time code.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AddAccount as "account to be added" {
         /// An admin.
@@ -14,7 +14,7 @@ record! {
         pub username: String = 2,
         /// SHA-256 of the code.
         pub code_hash: Sha256 = 3,
-        /// 60,000 to 30 days.
+        /// Lifetime of the code: one minute to 30 days.
         pub ttl_ms: u64 = 4,
     }
 }

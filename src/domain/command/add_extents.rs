@@ -7,26 +7,26 @@ use crate::tables;
 use crate::terms::{EXTENT_UNIT, MAX_EXTENTS_ADDED, NewExtent, Purpose};
 use crate::{ContentId, ExtentAt, Fault, Outcome, RejectionKind, UserId, rules};
 
-/// The most extents of one content. With the default size of an extent that is 64 TiB.
+/// Maximum extents per content: 64 TiB at the default extent size.
 const MAX_EXTENTS: u64 = 1 << 20;
 
 record! {
-    /// Adds extents to an upload, behind those that it has; all of them or none. The same ones again are fine.
+    /// Atomically appends extents to an upload. Repeating the latest command has no effect.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AddExtents as "extents of an upload" {
         pub user: UserId = 1,
         pub upload_id: ContentId = 2,
-        /// Where they begin: how many bytes the upload's extents have so far.
+        /// The offset of the first new extent: the total size of the upload's existing extents.
         pub at: u64 = 3,
-        /// How many bytes came behind these so far, which the first extent has taken in or the new tail has.
+        /// The length of the upload's previous tail, whose bytes are now in the first new extent or in `tail`.
         pub had: u64 = 4,
         /// At most `MAX_EXTENTS_ADDED`. All but the last one of an upload are multiples of `EXTENT_UNIT`.
         pub extents: Vec<NewExtent> = 5,
-        /// The state of the SHA-256 over all extents, these with them.
+        /// The SHA-256 state over all extents, including the new ones.
         pub hash: Vec<u8> = 6,
-        /// What came behind them and is too little for an extent.
+        /// Trailing bytes that are too few for an extent.
         pub tail: Vec<u8> = 7,
-        /// The size of the whole, where it is only known now.
+        /// The total size of the upload, if it was not known at the start.
         pub length: Option<u64> = 8,
     }
 }
@@ -54,7 +54,7 @@ impl Act for AddExtents {
         self.set_length(&mut upload)?;
         self.check_size(&upload, run, bytes)?;
         if matches!(upload.purpose, Purpose::Restore { .. }) {
-            // It is nobody's yet, and was allowed to whoever it comes to.
+            // Restored data has no owner yet, and was already admitted under its future owner's quota.
             change.count_room(user, bytes, 0)?;
         } else {
             change.use_room(user, bytes, 0)?;
@@ -77,7 +77,7 @@ impl Act for AddExtents {
 }
 
 impl AddExtents {
-    /// What can be told from the command alone.
+    /// Runs the checks that need no state.
     fn check(&self) -> Result<(), Stop> {
         let invalid = RejectionKind::InvalidRequest;
         require(self.extents.len() <= MAX_EXTENTS_ADDED, invalid, "one command adds at most 40 extents")?;
@@ -95,7 +95,7 @@ impl AddExtents {
         require(whole, invalid, "every extent except the last must be a multiple of 64 bytes")
     }
 
-    /// Whether these are the newest extents already.
+    /// Whether this command has already been applied as the upload's latest change.
     fn is_there(&self, change: &Change<'_>, upload: &Upload, run: Run) -> Result<bool, Fault> {
         let told = self.length.is_none() || self.length == upload.length;
         if !told || (&self.hash, &self.tail) != (&upload.hash, &upload.tail) {

@@ -12,7 +12,7 @@ record! {
     pub struct AddGroup as "group to be added" {
         /// An admin.
         pub user: UserId = 1,
-        /// As usernames are, and no user's.
+        /// Follows the rules for usernames, and must not equal a username.
         pub name: String = 2,
     }
 }

@@ -11,19 +11,19 @@ use crate::{ContentId, ExtentAt, Outcome, RejectionKind, Sha256, UserId};
 const MAX_ROWS: usize = 900;
 /// Rows of a part that becomes a piece.
 const ROWS_OF_MOVE: usize = 2;
-/// And of one that is left out, with all that its extent has.
+/// Rows of a discarded part, including those of its extent.
 const ROWS_OF_DROP: usize = 2 + 1 + 5 * 3;
 
 record! {
-    /// Makes pieces of parts, the lowest numbers first, and drops those between them that the list does not have. It answers
-    /// with the number up to which that is done, and whether any is left.
+    /// Turns listed parts into pieces in ascending order, and drops unlisted parts. The outcome gives the last part
+    /// number processed, and whether work remains.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AddPieces as "pieces of an upload" {
         pub user: UserId = 1,
         pub upload_id: ContentId = 2,
-        /// Of the whole list.
+        /// The digest of the complete part list.
         pub digest: Sha256 = 3,
-        /// The next of the list, at most `MAX_PIECES_ADDED`. What was done before is passed over.
+        /// The next items of the list, at most `MAX_PIECES_ADDED`. Items that were already added are skipped.
         pub pieces: Vec<NewPiece> = 4,
     }
 }
@@ -32,7 +32,7 @@ impl Act for AddPieces {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
-    // It comes to an end what has begun, and may be all that keeps room taken.
+    // The command finishes a completion in progress, which may be the only way to free the upload's space.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 
@@ -65,7 +65,7 @@ struct Moving {
     parts: Parts,
     pieces: Pieces,
     completing: Completing,
-    /// Bytes that were left out.
+    /// The total size of the discarded parts.
     dropped: u64,
 }
 
@@ -78,7 +78,7 @@ impl Moving {
         for (number, part) in found {
             let whole = self.pieces.pieces >= self.completing.pieces;
             let next = wanted.peek().map(|piece| piece.number);
-            // Whether one between two batches is wanted is known when the next batch comes.
+            // Only the next batch shows whether a part beyond this batch is listed.
             if rows >= MAX_ROWS || (next.is_none() && !whole) {
                 break;
             }
@@ -99,11 +99,11 @@ impl Moving {
         require(!lacking, RejectionKind::InvalidRequest, MISSING)
     }
 
-    /// The piece names what the part has named.
+    /// Replaces a part by a piece, which takes over its reference to the content.
     fn take(&mut self, change: &mut Change<'_>, number: u32, part: &Part) -> Result<(), Stop> {
         let content = tables::known_content(change.store, part.content_id)?;
         tables::delete_part(change.store, self.id, number)?;
-        // Two pieces cannot begin at one byte.
+        // An empty piece would share its offset with the next one.
         let alone = self.completing.pieces == 1;
         require(
             part.size > 0 || alone,

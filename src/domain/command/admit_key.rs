@@ -6,22 +6,22 @@ use crate::stop::{Stop, reject, require};
 use crate::tables::{self, MAX_MEMBER_KEYS};
 use crate::{Outcome, PublicKey, RejectionKind, ServerUuid, TokenId};
 
-/// Join tokens that one file server may use up and that have not ended.
+/// Maximum unexpired join tokens that one file server may have used.
 const MAX_TOKENS: usize = 16;
-/// The longest that a join token may hold from now on.
+/// Maximum remaining lifetime of a join token.
 const LONGEST_MS: u64 = 366 * 24 * 3600 * 1000;
 
 record! {
-    /// Takes the key of a file server in, by a join token. A token is used up by the first server and key that come with it:
-    /// the same pair may come again, since its answer may have been lost, and no other.
+    /// Registers a file server's key with a join token. The first server and key that present the token consume it.
+    /// Only the same pair may present it again, in case the response was lost.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AdmitKey as "admission of a key" {
         pub token: TokenId = 1,
-        /// How long the token still holds, from now.
+        /// The token's remaining lifetime.
         pub ttl_ms: u64 = 2,
         pub uuid: ServerUuid = 3,
         pub key: PublicKey = 4,
-        /// The token was made for this very server to have another key.
+        /// Whether the token was issued to replace this server's key.
         pub replaces: bool = 5,
     }
 }

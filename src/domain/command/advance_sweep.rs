@@ -7,19 +7,18 @@ use crate::terms::MAX_COPIES_LISTED;
 use crate::{ClusterTime, ExtentAt, Outcome, RejectionKind, tables};
 
 record! {
-    /// A part of a walk is done: all files up to `through` were looked at, by the walk that began at `since`. What could
-    /// not be mended when the walk passed it is put on the list of repairs, so that the walk may go on and the file is not
-    /// forgotten.
+    /// Records that the sweep which started at `since` has examined all extents up to `through`. Extents that it could
+    /// not repair are queued for repair, so that the sweep can continue.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AdvanceSweep as "progress of a sweep" {
         pub kind: SweepKind = 1,
         pub since: ClusterTime = 2,
         pub through: Option<ExtentAt> = 3,
-        /// That was the last one.
+        /// Whether the pass has reached its end.
         pub done: bool = 4,
-        /// Some file could not be given what it should have.
+        /// Whether some extent could not get the copies that it should have.
         pub short: bool = 5,
-        /// Files that could not be mended when they were passed: at most 250.
+        /// Extents that the sweep could not repair; at most 250.
         pub owed: Vec<ExtentAt> = 6,
     }
 }

@@ -6,11 +6,11 @@ use crate::stop::{Stop, reject};
 use crate::{FileId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// A user accepts what a stranger has shared, or declines it.
+    /// Accepts or declines a pending share.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AnswerShare as "answer to a share" {
         pub user: UserId = 1,
-        /// What was shared. It has no path that the user may know yet.
+        /// The shared entry. The user may not see its path yet.
         pub file_id: FileId = 2,
         pub accept: bool = 3,
     }

@@ -57,7 +57,7 @@ impl Act for ApplyLifecycle {
             if touched.len() >= MAX_ROWS || Allowance::default().is_spent(change.store)? {
                 return Ok(Outcome::Progress { rows: examined, more: true });
             }
-            // An item that is refused halfway must leave nothing behind, and must not hold up the others.
+            // An item that is rejected halfway must leave no changes, and must not block the others.
             let mut overlay = Overlay::new(change.store);
             let mut alone = Change {
                 store: &mut overlay,

@@ -5,16 +5,16 @@ use crate::rows::ServerState;
 use crate::stop::{Stop, require};
 use crate::{ClusterTime, Outcome, RejectionKind, ServerId};
 
-/// A day: whoever stays away for longer is not restarting.
+/// One day. A longer absence is not a restart.
 pub const MAX_AWAITED_MS: u64 = 24 * 60 * 60 * 1000;
 
 record! {
-    /// Announces that a file server goes and comes back soon: until then its copies are not made elsewhere. Again is no harm.
-    /// No time at all takes it back, and ends the waiting for one that is down.
+    /// Announces a file server's restart, during which its copies are not recreated elsewhere. Repeating it is
+    /// harmless. A duration of zero cancels the announcement, and ends the grace period of a server that is down.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct AwaitReturn as "announced restart" {
         pub server_id: ServerId = 1,
-        /// From now on; at most a day.
+        /// The time from now within which the server returns; at most a day.
         pub within_ms: u64 = 2,
     }
 }
@@ -32,7 +32,7 @@ impl Act for AwaitReturn {
         let mut server = change.known_server(self.server_id)?;
         let was_eligible = server.is_eligible();
         server.awaited_until = match self.within_ms {
-            // It has been waited for long enough.
+            // A deadline in the past ends the grace period.
             0 => (server.state == ServerState::Down).then_some(ClusterTime(0)),
             within_ms => Some(change.now.plus_ms(within_ms)),
         };

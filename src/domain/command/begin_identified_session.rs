@@ -6,25 +6,25 @@ use crate::stop::Stop;
 use crate::{Outcome, Sha256, rules};
 
 record! {
-    /// A login by the word of an issuer, which a node has verified.
+    /// Opens a session for an external identity that a node has verified.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BeginIdentifiedSession as "login by an issuer" {
         pub identity: Identity = 1,
         /// SHA-256 of the token.
         pub token_hash: Sha256 = 2,
-        /// The address that it comes from, at most 64 bytes.
+        /// The client's address, at most 64 bytes.
         pub from: String = 3,
-        /// What the client calls itself, at most 128 bytes.
+        /// The client's user agent, at most 128 bytes.
         pub agent: String = 4,
     }
 }
 
 impl Act for BeginIdentifiedSession {
     const SINCE: Schema = Schema::FIRST;
-    // The token names the login: it is fresh for each, and the same one again is the same login.
+    // Each login has a fresh token, so a repeated token identifies a retry.
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
-    // Who cannot log in cannot delete anything.
+    // Users must be able to log in to free space.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 

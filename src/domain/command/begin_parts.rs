@@ -11,14 +11,15 @@ use crate::{ClusterTime, ContentId, Outcome, RejectionKind, UserId, WallTime, ru
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 record! {
-    /// Begins an upload whose parts come in any order. Proposed again with the same id, it is the same upload.
+    /// Starts a multipart upload, whose parts may arrive in any order. A retry with the same id returns the same
+    /// upload.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BeginParts as "beginning of an upload in parts" {
         pub user: UserId = 1,
         /// Fresh, chosen by the node.
         pub upload_id: ContentId = 2,
         pub content_type: String = 3,
-        /// It ends when no part comes for so long: one second to a day.
+        /// The inactivity timeout: one second to a day.
         pub idle_ms: u64 = 4,
         pub attributes: Option<Box<Attributes>> = 5,
         /// A file or a new version of one.
@@ -45,7 +46,7 @@ impl Act for BeginParts {
         if tables::upload(change.store, user, id)?.is_some() {
             let (upload, parts, _) = change.known_parts(user, id)?;
             let said = joined(self.attributes.as_deref(), None);
-            // Whoever completes it adds to what was said of it.
+            // Completion adds attributes, so they can be compared only before it starts.
             let same = (&upload.purpose, &upload.content_type) == (&self.purpose, &self.content_type)
                 && (parts.completing.is_some() || upload.attributes == said);
             let detail = "this Idempotency-Key was used for another upload: use a new key for each upload";

@@ -5,27 +5,27 @@ use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules};
 
 record! {
-    /// A login, by a password that a node has compared.
+    /// Opens a session after a node has verified the password.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BeginSession as "login with a password" {
         pub user: UserId = 1,
         /// SHA-256 of the token.
         pub token_hash: Sha256 = 2,
-        /// What the password was compared with: one that was changed meanwhile opens nothing.
+        /// The hash against which the password was verified. The login fails if it has changed since.
         pub password_hash: String = 3,
-        /// The address that it comes from, at most 64 bytes.
+        /// The client's address, at most 64 bytes.
         pub from: String = 4,
-        /// What the client calls itself, at most 128 bytes.
+        /// The client's user agent, at most 128 bytes.
         pub agent: String = 5,
     }
 }
 
 impl Act for BeginSession {
     const SINCE: Schema = Schema::FIRST;
-    // The token names the login: it is fresh for each, and the same one again is the same login.
+    // Each login has a fresh token, so a repeated token identifies a retry.
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
-    // Who cannot log in cannot delete anything.
+    // Users must be able to log in to free space.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 

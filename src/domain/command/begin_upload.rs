@@ -8,23 +8,23 @@ use crate::stop::{Stop, reject, require};
 use crate::terms::Purpose;
 use crate::{ContentId, FileId, Outcome, RejectionKind, Scope, UserId, restored, rules, tables};
 
-/// Uploads that a user may have begun at a time.
+/// Maximum unfinished uploads per user.
 const MAX_UPLOADS: u64 = 1000;
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 record! {
-    /// Begins an upload in several extents. Proposed again with the same id, it is the same upload.
+    /// Starts a sequential upload of several extents. A retry with the same id returns the same upload.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BeginUpload as "beginning of an upload" {
         pub user: UserId = 1,
-        /// Fresh, chosen by the node; of a content of a backup, the content's id there.
+        /// A fresh id chosen by the node or, in a restore, the content's id in the backup.
         pub upload_id: ContentId = 2,
         pub content_type: String = 3,
-        /// The size of the whole, where it is known.
+        /// The total size, if known.
         pub length: Option<u64> = 4,
-        /// It ends when nothing is added for so long: one second to a day.
+        /// The inactivity timeout: one second to a day.
         pub idle_ms: u64 = 5,
-        /// The state of a SHA-256 of nothing.
+        /// The initial SHA-256 state.
         pub hash: Vec<u8> = 6,
         pub attributes: Option<Box<Attributes>> = 7,
         pub purpose: Purpose = choice,
@@ -83,11 +83,11 @@ impl Act for BeginUpload {
 }
 
 impl BeginUpload {
-    /// Whether the upload could become what it is for, as things are now: nobody should send a terabyte in vain.
+    /// Checks that the upload could be committed now, so that a client does not send a terabyte in vain.
     fn allow(&self, change: &mut Change<'_>) -> Result<(), Stop> {
         match &self.purpose {
             Purpose::Restore { backup, row } => {
-                // It may be the first that comes.
+                // This upload may be the first step of the restore.
                 let restore = change.admit_backup(backup)?;
                 tables::put_restore(change.store, &restore)?;
                 restored::check_content(&restored::content_row(change.store, row)?)
@@ -125,7 +125,7 @@ pub(super) fn directories_of(change: &Change<'_>, user: UserId, purpose: &Purpos
     })
 }
 
-/// Counts an upload for who begins it.
+/// Counts a new upload against the user's limit of unfinished uploads.
 pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), Stop> {
     let mut usage = tables::usage(change.store, user)?;
     if usage.uploads >= MAX_UPLOADS {
@@ -140,7 +140,7 @@ pub(super) fn count_begun(change: &mut Change<'_>, user: UserId) -> Result<(), S
     Ok(tables::put_usage(change.store, user, &usage)?)
 }
 
-/// Whether so many bytes of a user could become this now.
+/// Checks that the user could commit `bytes` bytes for this purpose now.
 pub(super) fn allow(change: &Change<'_>, user: UserId, purpose: &Purpose, bytes: u64) -> Result<(), Stop> {
     match purpose {
         Purpose::Restore { .. } => {
@@ -171,8 +171,8 @@ fn check_room_for_next(change: &Change<'_>, user: UserId, reached: &Reached, byt
     check_room(change, user, reached.entry.owner, (bytes, 0), goes)
 }
 
-/// Until it is finished an upload counts for who sends it, and what it replaces in the owner's tree counts as well. After
-/// that it is the owner's, from whom `goes` bytes go.
+/// Checks the quotas of the uploader and the owner. An unfinished upload is charged to the uploader, while the version
+/// that it replaces still counts. Afterwards it is charged to the owner, who regains `freed` bytes.
 fn check_room(
     change: &Change<'_>,
     user: UserId,

@@ -6,7 +6,7 @@ use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Ends somebody else's lock: the owner of the tree may, and an admin.
+    /// Ends another user's lock. Only the tree's owner or an admin may do so.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct BreakLock as "breaking of a lock" {
         pub user: UserId = 1,

@@ -6,8 +6,8 @@ use crate::stop::Stop;
 use crate::{Outcome, PolicyAsked, UserId, rules};
 
 record! {
-    /// Changes some values of the policy. The others keep what they are at this entry, so concurrent changes of different
-    /// values all take effect.
+    /// Changes some values of the policy and leaves the rest as they are, so concurrent changes of different values all
+    /// take effect.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ChangePolicy as "change of the policy" {
         pub admin: UserId = 1,

@@ -5,7 +5,7 @@ use crate::stop::Stop;
 use crate::{Outcome, Sha256, tables};
 
 record! {
-    /// A logout. Of a login that is not there, too.
+    /// Ends a session. Succeeds even if the session does not exist.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct CloseSession as "logout" {
         pub token_hash: Sha256 = 1,

@@ -11,21 +11,21 @@ use crate::{ContentId, Outcome, RejectionKind, Sha256, UserId, rules};
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 record! {
-    /// Marks an upload: from here on nothing becomes of it but what this list of parts says. The node has judged the list by
-    /// all parts as they were at `revision`: they are too many for one command.
+    /// Fixes the part list of a multipart upload, which can then be completed only with this list. The node has
+    /// validated the list against the parts at `revision`, because they are too many to check in one command.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct CompleteParts as "completion of an upload in parts" {
         pub user: UserId = 1,
         pub upload_id: ContentId = 2,
         pub revision: u64 = 3,
-        /// Of the list.
+        /// The digest of the part list.
         pub digest: Sha256 = 4,
         pub pieces: u64 = 5,
-        /// Of the whole.
+        /// The total size of the listed parts.
         pub size: u64 = 6,
-        /// What it becomes, where that is not what it was begun for. The last command says so again.
+        /// Overrides the purpose given at the start of the upload. `FinishUpload` must repeat it.
         pub purpose: Option<Purpose> = 7,
-        /// What is known of the whole by its parts, which are none any more when it gets its name.
+        /// Attributes derived from the parts, whose rows are gone by the time of `FinishUpload`.
         pub attributes: Option<Box<Attributes>> = 8,
     }
 }
@@ -60,7 +60,7 @@ impl Act for CompleteParts {
             "the list contains parts that the upload does not have: list the uploaded parts",
         )?;
         rules::check_size(self.size)?;
-        // Nobody should be bound by a list in vain.
+        // Fixing the list is irreversible, so first check that the upload could be committed.
         let purpose = self.purpose.as_ref().unwrap_or(&upload.purpose);
         allow(change, user, purpose, 0)?;
         if upload.attributes.as_ref().is_some_and(|attributes| attributes.acl.is_some()) {

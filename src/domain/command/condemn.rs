@@ -5,8 +5,8 @@ use crate::stop::Stop;
 use crate::{CopyAt, Outcome, rules, safe_mode, tables};
 
 record! {
-    /// Lists copies that no record names as garbage. The log puts this and the commit that would name a copy in order, and
-    /// whichever comes second is refused; so no clock decides between them.
+    /// Marks unreferenced copies as garbage. If this races with a commit that references a copy, the log orders the two
+    /// and the later one fails, so no clock is involved.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Condemn as "condemnation" {
         /// 1 to `MAX_COPIES_LISTED`.
@@ -31,8 +31,8 @@ impl Act for Condemn {
         for copy in &self.copies {
             let known = tables::server(change.store, copy.server_id)?.is_some();
             let listed = tables::garbage(change.store, copy.server_id, copy.blob_id, copy.copy_id)?.is_some();
-            // A server has one copy of a blob. If a record names another one there, this is what a repair made whose commit
-            // was lost, and its bytes may be the only good ones.
+            // A server stores one copy per blob. If the index references a different copy id there, this copy comes
+            // from a repair whose commit was lost, and may hold the only good bytes.
             let named = tables::placement(change.store, copy.server_id, copy.blob_id)?.is_some();
             if known && !listed && !named {
                 change.list_garbage(copy.server_id, copy.blob_id, copy.copy_id)?;

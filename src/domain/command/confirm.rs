@@ -5,12 +5,13 @@ use crate::stop::Stop;
 use crate::{Epoch, Outcome, ServerId};
 
 record! {
-    /// A file server whose machine went down without a word has compared what it holds with the records, read what it had
-    /// written last, and reported what is not there: all else counts again as it is. One row of work, however much that is.
+    /// Makes a file server's copies count again after an unclean shutdown. The server has compared its copies with the
+    /// index, verified its latest writes and reported the missing ones. The cost is one row, regardless of the number
+    /// of copies.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Confirm as "confirmation" {
         pub server_id: ServerId = 1,
-        /// In which it has done so.
+        /// The epoch in which the server verified its copies.
         pub epoch: Epoch = 2,
     }
 }

@@ -9,20 +9,20 @@ use crate::terms::{FileRef, PathRef, Precondition, Replace};
 use crate::{Outcome, RejectionKind, UserId, rules};
 
 record! {
-    /// A file with the content and the properties of another. No byte is moved: both name the same.
+    /// Copies a file with its properties. No data moves: both files reference the same content.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct CopyFile as "copy of a file" {
         pub user: UserId = 1,
         pub from: FileRef = 2,
         pub to: PathRef = 3,
-        /// In the place of what the source says of itself.
+        /// Replaces the source's metadata.
         pub described: Option<Description> = 4,
         pub tags: Option<Tags> = 5,
-        /// What the copied version must be.
+        /// Applies to the source version.
         pub precondition: Option<Precondition> = 6,
-        /// A file that is there gets a new version.
+        /// Lets an existing file at the destination get a new version.
         pub replace: Option<Replace> = 7,
-        /// A directory that is there is deleted, with all that is below it.
+        /// With `replace`, recursively deletes a directory at the destination.
         pub replace_directory: bool = 8,
         /// The version to copy instead of the current one. The source may then be a deleted file, if a path names it.
         pub version: Option<VersionId> = 9 since Schema::SECOND,
@@ -57,7 +57,7 @@ impl Act for CopyFile {
 }
 
 impl CopyFile {
-    /// A new file that says of itself what its source does.
+    /// A copy to a new file, with the source's metadata.
     pub const fn new(user: UserId, from: FileRef, to: PathRef) -> Self {
         Self {
             user,
@@ -105,7 +105,7 @@ impl CopyFile {
         }
     }
 
-    /// The source, as the copy is to describe itself.
+    /// The source version with this command's metadata overrides applied.
     fn described(&self, source: &FileVersion) -> FileVersion {
         let mut copy = FileVersion { lineage: None, shared: 0, ..source.clone() };
         let mut said = copy.attributes.take().map(|said| *said).unwrap_or_default();

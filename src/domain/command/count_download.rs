@@ -6,7 +6,8 @@ use crate::stop::{Stop, reject};
 use crate::{AccessKey, Outcome, RejectionKind, rules, tables};
 
 record! {
-    /// A visitor uses up one of a link's downloads. Its operation is the visitor's, so that who comes again is counted once.
+    /// Consumes one of a link's downloads. The idempotency key identifies the visitor, so a returning visitor is
+    /// counted once.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct CountDownload as "download by a link" {
         pub access_key: AccessKey = 1,
@@ -17,7 +18,7 @@ impl Act for CountDownload {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
-    // Reading goes on, and a link has no more of these than its maker has said.
+    // Reads must keep working, and the link's download limit bounds the number of these commands.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 

@@ -36,7 +36,8 @@ impl Act for CreateBucket {
         let at = PathRef { owner: None, path: path.ok_or_else(|| reject(RejectionKind::InvalidPath, detail))? };
         let detail = "a new bucket can have at most 16 settings";
         require(settings.len() <= MAX_SETTINGS, RejectionKind::InvalidRequest, detail)?;
-        // The ownership controls and tags of a new bucket admit nobody and keep nothing, so every key may choose them.
+        // The ownership controls and tags of a new bucket grant no access and retain no data, so every key may set
+        // them.
         let schema = tables::schema(change.store)?;
         let needs_manage = |setting: &BucketChange| match setting {
             BucketChange::Ownership { .. } => false,

@@ -6,18 +6,19 @@ use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{Outcome, RejectionKind, UserId, rules};
 
 record! {
-    /// In a versioned bucket it adds delete markers in bounded steps: propose it again while the outcome is `Progress`.
+    /// Deletes an entry. In a versioned bucket it adds delete markers in bounded steps: propose it again while the
+    /// outcome is `Progress`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Delete as "delete" {
         pub user: UserId = 1,
         pub file: FileRef = 2,
-        /// A directory with everything in it.
+        /// Also deletes a directory's contents.
         pub recursive: bool = 3,
         pub precondition: Option<Precondition> = 4,
         pub lock: Option<LockProof> = 5,
-        /// Past the trash.
+        /// Bypasses the trash.
         pub permanently: bool = 6,
-        /// The owner of the tree may delete what others have locked.
+        /// Overrides other users' locks. Only the tree's owner may do so.
         pub break_locks: bool = 7,
     }
 }

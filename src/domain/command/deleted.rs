@@ -6,9 +6,8 @@ use crate::tables::{self, Ending};
 use crate::{CopyAt, Outcome, rules};
 
 record! {
-    /// The bytes of these garbage rows are gone. A row outlives the bytes, so that what was sent before the deletion
-    /// arrives before the row goes: a late deletion, and every commit that has a receipt of the copy, since none is
-    /// younger than the deletion.
+    /// Records that these garbage copies have been erased. Their rows stay until all earlier messages have arrived or
+    /// expired: a delayed deletion, and any commit with a receipt for the copy, which must predate the erasure.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Deleted as "deletion of copies" {
         /// 1 to `MAX_COPIES_LISTED`.

@@ -6,8 +6,8 @@ use crate::stop::Stop;
 use crate::{Outcome, ServerId};
 
 record! {
-    /// Takes a server out of the ring, to be emptied. It leaves at once; its copies count until the job has moved them.
-    /// Again is no change.
+    /// Starts draining a server. It leaves the ring at once, but its copies count until they have been moved. Repeating
+    /// it has no effect.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Drain as "drain" {
         pub server_id: ServerId = 1,

@@ -5,12 +5,12 @@ use crate::stop::{Stop, reject};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Takes a user out of a group, who loses what came by the group alone.
+    /// Removes a user from a group. The user loses any access that came only from the group.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct DropGroupMember as "member of a group to be dropped" {
-        /// Who manages the group, an admin, or the member.
+        /// A manager of the group, an admin, or the member.
         pub user: UserId = 1,
-        /// Its name.
+        /// The group's name.
         pub group: String = 2,
         pub username: String = 3,
     }

@@ -4,11 +4,11 @@ use crate::record::declare::record;
 use crate::stop::{Stop, reject};
 use crate::{FileId, Outcome, RejectionKind, UserId, rules, tables};
 
-/// Entries of one command: each is a handful of rows, whatever is below it.
+/// Entries per command. Each takes a few rows, regardless of the size of its subtree.
 const BATCH: usize = 100;
 
 record! {
-    /// Gives up what is in a user's trash: one entry, or as many as one command takes.
+    /// Permanently deletes one entry, or one batch of entries, from a user's trash.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EmptyTrash as "emptying of the trash" {
         pub user: UserId = 1,

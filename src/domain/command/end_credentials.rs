@@ -5,17 +5,17 @@ use crate::rows::User;
 use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, UserId, tables};
 
-/// Accounts of one command: each may have some hundred sessions and keys.
+/// Maximum accounts per command. Each may have a few hundred sessions and keys.
 pub const MOST_ENDED: usize = 8;
-/// More than there may be.
+/// Exceeds the maximum number of invitations.
 const INVITES: usize = 512;
 
 record! {
-    /// Ends all by which anybody acts as these users, but for their passwords: sessions, access keys, one-time codes. With
-    /// them go all invitations. For after a thief had the data key, from which these follow.
+    /// Revokes these users' sessions, access keys and one-time codes, and all invitations. Passwords stay. Used after a
+    /// compromise of the data key, from which these credentials can be derived.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EndCredentials as "end of credentials" {
-        /// 8 at the most.
+        /// At most 8.
         pub users: Vec<UserId> = 1,
     }
 }

@@ -9,7 +9,7 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EndSessions as "end of sessions" {
         pub user: UserId = 1,
-        /// But this one.
+        /// The token hash of a session to keep.
         pub keep: Option<Sha256> = 2,
     }
 }

@@ -6,7 +6,7 @@ use crate::stop::{Stop, require};
 use crate::{ContentId, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Gives an upload up. What it has brought goes.
+    /// Aborts an upload and releases its data.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EndUpload as "giving up of an upload" {
         pub user: UserId = 1,

@@ -7,7 +7,7 @@ use crate::terms::Admission;
 use crate::{Outcome, RejectionKind};
 
 record! {
-    /// A new account with an empty tree, for whoever may make one. The first one is the cluster's admin.
+    /// Creates an account with an empty tree, if `by` permits the signup. The first account is the cluster's admin.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Enroll as "signup by right" {
         pub username: String = 1,

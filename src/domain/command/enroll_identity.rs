@@ -6,13 +6,13 @@ use crate::stop::{Stop, astray, require};
 use crate::{Outcome, RejectionKind, rules, tables};
 
 record! {
-    /// A new account for whoever an issuer has let in for the first time. It has no password until its user sets one.
+    /// Creates an account at the first login through an identity provider. It has no password until its user sets one.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct EnrollIdentity as "signup by an issuer" {
         pub identity: Identity = 1,
-        /// What the issuer calls the user.
+        /// The username from the identity provider.
         pub username: String = 2,
-        /// Whoever the issuer lets in may have an account, whatever the policy says of strangers.
+        /// Whether every user of the identity provider may have an account, regardless of the signup policy.
         pub vouched: bool = 3,
     }
 }
@@ -24,7 +24,7 @@ impl Act for EnrollIdentity {
     const WHILE_FULL: bool = false;
     const BY_KEY: bool = false;
 
-    /// Nothing is done where there is such an account: two nodes may have been asked at once.
+    /// Does nothing if the account exists, since two nodes may handle the first login concurrently.
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         rules::check_identity(&self.identity)?;
         if tables::identified(change.store, &self.identity)?.is_some() {

@@ -5,18 +5,18 @@ use crate::stop::Stop;
 use crate::tables::{self, Class, Ending};
 use crate::{ClusterTime, Fault, Outcome, Table};
 
-/// The most endings of one command…
+/// Maximum items expired per command.
 pub(crate) const MAX_ENDINGS: u32 = 500;
-/// …and the most rows that they touch.
+/// Maximum rows touched per command.
 const MAX_ROWS: usize = 1000;
 
 record! {
-    /// Ends what has run out (locks, holds, sessions, invitations, access keys, operations, garbage rows,
-    /// accounts that strangers made and nobody uses) by this entry's own time stamp, class by
-    /// class: whatever else is due, it ends the locks that are.
+    /// Removes items that have expired by this entry's time, such as locks, holds, sessions, invitations, access keys,
+    /// idempotency records, garbage rows and unused accounts. It works class by class, so that no backlog delays the
+    /// expiry of locks.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Expire as "expiry" {
-        /// The most endings; no more than 500 in any case, and no more than a thousand rows.
+        /// Maximum items to expire. It is capped at 500 items and at 1,000 rows.
         pub limit: u32 = 1,
     }
 }
@@ -34,7 +34,7 @@ impl Act for Expire {
         let mut more = false;
         let restoring = change.is_restoring()?;
         for class in Class::ALL {
-            // What they are about may not have come yet.
+            // The rows that these timers refer to may not have been restored yet.
             if restoring && matches!(class, Class::Versions | Class::Trash | Class::Uploads | Class::Accounts) {
                 continue;
             }
@@ -60,20 +60,20 @@ impl Act for Expire {
     }
 }
 
-/// The rows of one ending.
+/// The rows touched by expiring one item.
 const fn rows_of(class: Class) -> usize {
     match class {
         Class::Locks => 4,
         Class::Sessions | Class::Keys => 3,
         Class::Retries => 1,
         Class::Holds | Class::Operations | Class::Garbage | Class::Pins | Class::Invites => 2,
-        // Its content goes with it.
+        // Includes releasing the content.
         Class::Versions | Class::Drafts => 24,
         Class::Leases => 2 + tables::MAX_LEASED_FILES,
         Class::Feeds => 4 + EVENTS_REMOVED_AT_ONCE,
         Class::Trash => 8,
         Class::Uploads => 5,
-        // A row of the audit lets go of some before it.
+        // Includes an audit row, and the old audit rows that it displaces.
         Class::Accounts => 20,
     }
 }
@@ -95,7 +95,7 @@ fn end(change: &mut Change<'_>, at: ClusterTime, ending: &Ending) -> Result<(), 
         Ending::Operation(user, id) => {
             change.store.delete(Table::Operations, &tables::keys::operation(*user, id))?;
         }
-        // There is no row but the one that says when it ends.
+        // The record is stored in the expiry row itself.
         Ending::Retry(..) => {}
         Ending::Hold(id) => {
             if let Some(hold) = tables::hold(change.store, *id)? {

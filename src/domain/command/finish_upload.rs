@@ -12,19 +12,19 @@ use crate::{
 };
 
 record! {
-    /// Names what an upload has brought, which makes a file of it. Nothing is added to it any more.
+    /// Seals an upload and commits its content, usually as a file.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct FinishUpload as "end of an upload" {
         pub user: UserId = 1,
         pub upload_id: ContentId = 2,
-        /// Of the whole.
+        /// The total size of the upload.
         pub size: u64 = 3,
         pub sha256: Option<Sha256> = 4,
-        /// How often copies had stopped counting when the node looked whether each extent has one.
+        /// The cluster's loss counter when the node checked the copies of each extent.
         pub losses: u64 = 5,
-        /// What it becomes, where that is not what it was begun for.
+        /// Overrides the purpose given at the start of the upload.
         pub purpose: Option<Purpose> = 6,
-        /// What is only known with its last byte.
+        /// Attributes that are known only after the last byte.
         pub attributes: Option<Box<Attributes>> = 7,
     }
 }
@@ -41,7 +41,7 @@ impl Act for FinishUpload {
         if let Some(Purpose::Restore { .. }) = &self.purpose
             && tables::content(change.store, id)?.is_some_and(|content| content.state == ContentState::Sealed)
         {
-            // A repeated proposal must hear what the first did.
+            // A retry must get the same result as the first attempt.
             return Ok(Outcome::Progress { rows: 1, more: false });
         }
         let upload = rules::known_upload(change.store, user, id)?;
@@ -80,7 +80,7 @@ impl Act for FinishUpload {
     }
 }
 
-/// What was begun for a file may become any.
+/// Whether one purpose may replace the other. An upload for a file may be committed as any file.
 const fn same_kind(a: &Purpose, b: &Purpose) -> bool {
     match (a, b) {
         (Purpose::Restore { .. }, Purpose::Restore { .. }) | (Purpose::Part { .. }, Purpose::Part { .. }) => true,
@@ -97,7 +97,7 @@ impl FinishUpload {
         require(tables::losses(change.store)? == self.losses, RejectionKind::StaleReceipt, detail)
     }
 
-    /// The content of an upload whose bytes came in order.
+    /// Closes a sequential upload and returns its sealed content.
     fn sent(&self, change: &mut Change<'_>, upload: &Upload) -> Result<Content, Stop> {
         let (_, content, run) = change.known_upload(self.user, self.upload_id)?;
         let whole = run.extents > 0
@@ -111,7 +111,7 @@ impl FinishUpload {
         seal(change, self.upload_id, &content, run, self.sha256)
     }
 
-    /// The content of an upload in parts, all of which are pieces.
+    /// Closes a multipart upload whose parts have all become pieces, and returns its sealed content.
     fn put_together(&self, change: &mut Change<'_>) -> Result<Content, Stop> {
         let (upload, parts, pieces) = change.known_parts(self.user, self.upload_id)?;
         let unfinished = "the parts of this upload have not been assembled: complete it with the list of its parts";
@@ -155,7 +155,7 @@ impl FinishUpload {
     }
 }
 
-/// The content as it is from now on. One extent needs no row of its own.
+/// Returns the sealed form of a content. A single extent is stored inline in the content's row.
 fn seal(
     change: &mut Change<'_>,
     id: ContentId,
@@ -173,7 +173,7 @@ fn seal(
     Ok(Content { state: ContentState::Sealed, layout, ..content.clone() })
 }
 
-/// A whole upload on its way to its name.
+/// A complete upload that is about to be committed.
 struct Taken<'a> {
     user: UserId,
     id: ContentId,
@@ -208,7 +208,7 @@ impl Taken<'_> {
         change.stat(&entry, path, access)
     }
 
-    /// It is a part of another upload.
+    /// Commits the content as a part of a multipart upload.
     fn part(self, change: &mut Change<'_>, upload_id: ContentId, number: u32) -> Result<Outcome, Stop> {
         let open = change.open_parts(self.user, upload_id, number)?;
         let (content_id, size) = (self.id, self.sealed.size());
@@ -222,7 +222,7 @@ impl Taken<'_> {
         change.place_part((self.user, upload_id), open, number, &part)
     }
 
-    /// What names it comes later.
+    /// Commits the content for a restore. The rows that reference it follow later.
     fn restore(self, change: &mut Change<'_>, backup: &Sha256, row: &[u8]) -> Result<Outcome, Stop> {
         let mut restore = change.admit_backup(backup)?;
         let row = restored::content_row(change.store, row)?;

@@ -6,12 +6,12 @@ use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, tables};
 
 record! {
-    /// The leader says how far the change of the cluster secret is.
+    /// Records the leader's progress in rotating the cluster secret.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct FollowRotation as "step of a change of the cluster secret" {
-        /// As the leader has found it.
+        /// The expected current state.
         pub before: Rotation = 1,
-        /// Nothing once the new secret is the only one.
+        /// The new state; `None` once the new secret is the only one.
         pub next: Option<Rotation> = 2,
     }
 }

@@ -4,15 +4,15 @@ use crate::record::declare::record;
 use crate::stop::Stop;
 use crate::{Outcome, tables};
 
-/// A command touches about a thousand rows; one step of it a hundred at the most.
+/// A command may touch about a thousand rows, and its last step can exceed this limit.
 const MAX_ROWS: u32 = 800;
 
 record! {
-    /// Goes on with the removal of accounts. Proposed again and again while there is one: what is done stays done, so it is
-    /// all the same which leader goes on.
+    /// Continues the removal of accounts. The leader proposes it until no removal is left. Progress is replicated, so
+    /// any leader can resume.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct HandOver as "handing over" {
-        /// It stops after so many rows, or some more; no more than 800 in any case.
+        /// The approximate number of rows after which to stop; capped at 800.
         pub limit: u32 = 1,
     }
 }

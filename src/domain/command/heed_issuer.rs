@@ -6,12 +6,13 @@ use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, rules, tables};
 
 record! {
-    /// What an issuer says of a user's rights and groups. What an admin here has said stays, whatever the issuer says.
+    /// Updates a user's admin right and groups from an identity provider's claims. Rights and memberships that a local
+    /// admin granted are unaffected.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct HeedIssuer as "word of an issuer" {
         pub identity: Identity = 1,
         pub admin: bool = 2,
-        /// Names of the groups that the user is in; at most 100. The user leaves all others that an issuer has given.
+        /// Names of the user's groups; at most 100. The user leaves all other groups that the provider granted.
         pub groups: Vec<String> = 3,
     }
 }
@@ -23,7 +24,7 @@ impl Act for HeedIssuer {
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
-    /// Answers with the account where that has changed it, or its groups.
+    /// Returns the account if it or its groups have changed.
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let detail = "the identity provider lists more than the maximum of 100 groups: have it send only the groups used in \
              this cluster";

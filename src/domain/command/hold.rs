@@ -1,6 +1,6 @@
-//! Holds: while one stands, no copy's bytes are deleted, so that a backup finds every blob of the index that it took.
+//! Backup holds. While a hold exists no copy is erased, so that a backup finds every blob that its index references.
 //!
-//! It is the row that counts, not its time: it goes by an applied `Expire` alone, as a lock does.
+//! A hold is in force as long as its row exists. Like a lock, it expires only when `Expire` is applied.
 
 use super::{Act, Schema};
 use crate::change::Change;
@@ -9,19 +9,19 @@ use crate::rows;
 use crate::stop::{Stop, reject, require};
 use crate::{HoldId, Outcome, RejectionKind, tables};
 
-/// How long one may be asked for at once. An hour bounds what a backup that died costs in space.
+/// The allowed duration per request. The limit of an hour bounds the space that a crashed backup wastes.
 const TTL_MS: std::ops::RangeInclusive<u64> = 1_000..=3_600_000;
-/// Backups that run at once.
+/// Maximum concurrent backups.
 const MAX_HOLDS: usize = 16;
 
 record! {
-    /// Keeps garbage from going.
+    /// Takes or renews a hold, which suspends the erasure of garbage.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Hold as "hold command" {
         pub hold_id: HoldId = 1,
         /// 1,000 to 3,600,000.
         pub ttl_ms: u64 = 2,
-        /// It prolongs one that stands, and is refused where it has ended.
+        /// Renews an existing hold. The command is rejected if the hold has ended.
         pub renew: bool = 3,
     }
 }
@@ -56,7 +56,7 @@ impl Act for Hold {
                 ));
             }
             None => {
-                // A restore knows nothing of trees that are half one's and half another's.
+                // A restore cannot handle a tree whose ownership is only partly transferred.
                 let whole = tables::removals(change.store)?.is_empty();
                 let detail = "an account is being removed: start the backup when `ringmaster users` no longer lists it";
                 require(whole, RejectionKind::TooManyRequests, detail)?;

@@ -6,7 +6,7 @@ use crate::stop::{Stop, require};
 use crate::terms::SignupMode;
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
-/// Invitations that may stand at once: each is given to one person, and ends within weeks.
+/// Maximum pending invitations. Each is for one person and expires within weeks.
 const MAX_INVITES: usize = 256;
 const MIN_TTL_MS: u64 = 60_000;
 const MAX_TTL_MS: u64 = 30 * 24 * 60 * 60 * 1000;
@@ -17,9 +17,9 @@ record! {
     pub struct MakeInvite as "invitation to be made" {
         /// An admin.
         pub user: UserId = 1,
-        /// SHA-256 of what is given away.
+        /// SHA-256 of the invitation code.
         pub hash: Sha256 = 2,
-        /// 60,000 to 30 days.
+        /// Lifetime of the invitation: one minute to 30 days.
         pub ttl_ms: u64 = 3,
     }
 }

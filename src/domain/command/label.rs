@@ -1,5 +1,5 @@
-//! The example of a change that a next release brings: a command, a table and a field of the next schema. All of it is behind the
-//! feature `next-schema`, with which the test of upgrades builds its second release.
+//! An example of a schema change: a new command, table and field. All are behind the feature `next-schema`, with which
+//! the upgrade test builds its second release.
 
 use super::{Act, Schema};
 use crate::change::Change;
@@ -11,7 +11,7 @@ use crate::terms::FileRef;
 use crate::{FileId, Outcome, ReadStore, RejectionKind, Table, UserId, rules};
 
 record! {
-    /// A word on an entry.
+    /// Sets a text label on an entry.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Label as "label command" {
         pub user: UserId = 1,

@@ -7,7 +7,7 @@ use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, tables};
 
 record! {
-    /// Gives up what somebody shared with the user, or with a group that the user manages.
+    /// Removes a share received by the user, or by a group that the user manages.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LeaveShare as "leaving of a share" {
         pub user: UserId = 1,
@@ -33,7 +33,7 @@ impl Act for LeaveShare {
             None => (self.user, rules::reach(change.store, self.user, &self.file)?.entry),
         };
         if tables::grant(change.store, receiver, entry.file_id)?.is_none() {
-            // An admin may be in no group that it was shared with, and learns nothing of it.
+            // An admin may have no access to the entry, and must not learn that it exists.
             if self.group.is_some() {
                 return Err(rules::not_found());
             }

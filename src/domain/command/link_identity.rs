@@ -6,7 +6,7 @@ use crate::stop::{Stop, reject, require};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Has an issuer let the user in from now on, too.
+    /// Links an external identity to an account, as an additional way to log in.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct LinkIdentity as "linking of an identity" {
         pub user: UserId = 1,

@@ -6,7 +6,7 @@ use crate::terms::{FileRef, NewLock};
 use crate::{Outcome, UserId, rules};
 
 record! {
-    /// An exclusive lease on a file or a directory for writing, with a fence of its own.
+    /// Acquires a time-limited write lock on a file or directory, with a new fencing token.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Lock as "lock command" {
         pub user: UserId = 1,

@@ -7,21 +7,21 @@ use crate::terms::FileRef;
 use crate::{AccessKey, Outcome, Permission, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// A key by which a program acts for its user, within bounds.
+    /// Creates an access key, with which a program acts for its user within a scope.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct MakeKey as "access key to be made" {
         pub user: UserId = 1,
         /// Fresh, chosen by the node.
         pub access_key: AccessKey = 2,
         pub name: String = 3,
-        /// What it is bound to; nothing for all that its user reaches.
+        /// The entry to which the key is restricted; `None` for everything that its user can access.
         pub bound_to: Option<FileRef> = 4,
         pub permission: Permission = 5,
         /// The secret key, sealed by the node.
         pub sealed: Vec<u8> = 6,
-        /// 60,000 to ten years; nothing for a key that does not end by itself.
+        /// One minute to ten years; `None` for a key that never expires.
         pub ttl_ms: Option<u64> = 7,
-        /// What its link asks for beside the url. Then it opens nothing else.
+        /// The conditions of a link, such as a password. A key with terms works only as that link.
         pub terms: Option<LinkTerms> = 8,
         /// See [`ProgramKey::manage`]. It needs write permission.
         pub manage: bool = 9 since Schema::SECOND,

@@ -8,16 +8,16 @@ use crate::terms::PathRef;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// A new directory, with its missing parents. One that was only made for what is in it becomes one that was asked for.
+    /// Creates a directory with its missing parents, or makes an implicit directory explicit.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Mkdir as "mkdir" {
         pub user: UserId = 1,
         pub at: PathRef = 2,
-        /// The example of a field that came later.
+        /// An example of a field added by a later schema.
         #[cfg(feature = "next-schema")]
         pub label: Option<String> = 3 since Schema::EXAMPLE,
-        /// Neither older versions nor what is deleted are kept of what is below it, whatever is said further up: it is a new
-        /// one, so that nothing is lost by it.
+        /// Disables old versions and the trash below the directory, overriding inherited settings. The directory is
+        /// new, so no data is lost.
         pub keeps_nothing: bool = 4,
     }
 }

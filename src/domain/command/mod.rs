@@ -11,30 +11,31 @@ use super::record::{Choice, Fields, Schema, Value, Writer, bad, write_present};
 use super::response::Outcome;
 use super::stop::Stop;
 
-/// What a command is. Each does bounded work (at most about a thousand rows), because the whole cluster waits while one
-/// applies.
+/// The properties and the effect of a command. Each does bounded work (at most about a thousand rows), because the
+/// whole cluster waits while it is applied.
 pub(crate) trait Act: Value {
-    /// The schema that a cluster must have for it to be proposed.
+    /// The minimum cluster schema at which the command may be proposed.
     const SINCE: Schema;
-    /// Whether applying it twice in a row does the same as once, without an operation's name. Those of users do not: the
-    /// second one would be refused.
+    /// Whether the command is idempotent without an idempotency key. Most user commands are not: a repetition would be
+    /// rejected.
     const REPEATABLE: bool;
-    /// Whether a cluster takes it while it is being restored from a backup.
+    /// Whether the command is accepted during a restore from a backup.
     const WHILE_RESTORING: bool;
-    /// Whether it is taken while the directory's disks are nearly full: it frees room, needs none, or comes before it.
+    /// Whether the command is accepted while the directory's disks are nearly full, because it frees space, needs none,
+    /// or takes priority.
     const WHILE_FULL: bool;
-    /// Whether a program may do it for its user, by an access key that lets it write. What is about accounts, rights, what can
-    /// be had back, or the cluster is for people.
+    /// Whether an access key with write permission may run the command. Commands that affect accounts, permissions,
+    /// recoverability or the cluster need a login.
     const BY_KEY: bool;
 
-    /// Judges and makes the change. What was changed before a rejection is thrown away.
+    /// Validates and applies the command. A rejection discards its changes.
     ///
     /// # Errors
-    /// A rejection is an answer like any other; a fault stops the process.
+    /// A rejection is an ordinary result; a fault stops the process.
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop>;
 }
 
-/// The list of all commands: a name is the command's type in the file before it, a number its tag in the log.
+/// Declares all commands. Each line has the form `module: Type = tag`, where the tag identifies the command in the log.
 macro_rules! commands {
     ($($(#[$meta:meta])* $file:ident: $name:ident = $tag:literal,)*) => {
         $($(#[$meta])* mod $file; $(#[$meta])* pub use $file::$name;)*
@@ -59,22 +60,22 @@ macro_rules! commands {
         }
 
         impl Command {
-            /// Whether applying it twice in a row does the same as once, without an operation's name.
+            /// Whether the command is idempotent without an idempotency key.
             pub const fn is_repeatable(&self) -> bool {
                 match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::REPEATABLE,)* }
             }
 
-            /// Whether a cluster takes it while it is being restored.
+            /// Whether the command is accepted during a restore.
             pub(crate) const fn is_taken_while_restoring(&self) -> bool {
                 match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::WHILE_RESTORING,)* }
             }
 
-            /// Whether it is taken while the directory's disks are nearly full.
+            /// Whether the command is accepted while the directory's disks are nearly full.
             pub const fn is_taken_while_full(&self) -> bool {
                 match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::WHILE_FULL,)* }
             }
 
-            /// Whether a program may do it for its user, by an access key that lets it write.
+            /// Whether an access key with write permission may run the command.
             pub const fn is_for_programs(&self) -> bool {
                 match self { $($(#[$meta])* Self::$name(_) => <$name as Act>::BY_KEY,)* }
             }

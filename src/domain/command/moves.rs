@@ -1,5 +1,5 @@
-//! One row of `Names` goes, one comes, and the entry's own changes, whatever is below it. A file of a versioned bucket is
-//! copied and deleted instead, so that its history stays under its name.
+//! A move replaces one row of `Names` and updates the entry's row, regardless of the size of its subtree. A file of a
+//! versioned bucket is copied and deleted instead, so that its history stays under its name.
 
 use super::{Act, Schema};
 use crate::change::Change;
@@ -11,20 +11,20 @@ use crate::terms::{FileRef, LockProof, PathRef, Precondition, Replace};
 use crate::{Fault, FileId, Outcome, ReadStore, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Another place or name for an entry, which is locked no more then; what was shared stays shared, under its new path.
+    /// Moves or renames an entry. Its locks end, and its shares follow it to the new path.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Move as "move" {
         pub user: UserId = 1,
         pub from: FileRef = 2,
         pub to: PathRef = 3,
         pub lock: Option<LockProof> = 4,
-        /// The owner of the tree may move what others have locked.
+        /// Overrides other users' locks. Only the tree's owner may do so.
         pub break_locks: bool = 5,
-        /// What it must be at.
+        /// Applies to the source.
         pub precondition: Option<Precondition> = 6,
-        /// A file that is there is deleted.
+        /// Deletes a file at the destination.
         pub replace: Option<Replace> = 7,
-        /// So is a directory, with all that is below it.
+        /// With `replace`, recursively deletes a directory at the destination.
         pub replace_directory: bool = 8,
         /// With `replace`: a file that is moved over a file becomes its next version, so the destination keeps its id, shares,
         /// links, history and lock. The source's older versions go to the trash.
@@ -33,7 +33,7 @@ record! {
 }
 
 impl Move {
-    /// One to where nothing is, of what nobody has locked.
+    /// A move of an unlocked entry to a free path.
     pub const fn new(user: UserId, from: FileRef, to: PathRef) -> Self {
         Self {
             user,

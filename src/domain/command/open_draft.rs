@@ -14,7 +14,7 @@ record! {
     pub struct OpenDraft as "new draft" {
         pub user: UserId = 1,
         pub file: FileRef = 2,
-        /// It starts empty, and can therefore be committed whatever is patched meanwhile.
+        /// The draft starts empty, so it can be committed even if the file is patched meanwhile.
         pub empty: bool = 3,
         pub precondition: Option<Precondition> = 4,
     }

@@ -6,7 +6,7 @@ use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 record! {
-    /// A login, as nodes proposed it before they told from where it came: they propose `BeginSession`.
+    /// The legacy form of a login, without client details. Nodes propose `BeginSession` instead.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct OpenSession as "login" {
         pub user: UserId = 1,
@@ -17,17 +17,17 @@ record! {
 
 impl Act for OpenSession {
     const SINCE: Schema = Schema::FIRST;
-    // The token names the login: it is fresh for each, and the same one again is the same login.
+    // Each login has a fresh token, so a repeated token identifies a retry.
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
-    // Who cannot log in cannot delete anything.
+    // Users must be able to log in to free space.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         rules::account(change.store, self.user)?;
         if let Some(token) = tables::token(change.store, &self.token_hash)? {
-            // The same login proposed twice, after an answer was lost.
+            // The login is being retried after its response was lost.
             require(token.user == self.user, RejectionKind::StaleState, "this token is already in use: log in again")?;
             return Ok(Outcome::Session { expires_at: token.wall_expires_at });
         }

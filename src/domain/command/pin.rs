@@ -6,12 +6,12 @@ use crate::stop::{Stop, reject, require};
 use crate::tables::{self, MAX_PINS};
 use crate::{ContentId, Outcome, RejectionKind, UserId};
 
-/// Pins that one user may have at a time.
 const MAX_OF_USER: usize = 256;
 const LONGEST_MS: u64 = 60 * 60 * 1000;
 
 record! {
-    /// Keeps a content of several extents for somebody who is reading it, whatever becomes of its names; again, for longer.
+    /// Protects a multi-extent content from deletion during a read, even if it loses all references. Repeating the
+    /// command extends the pin.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct PinContent as "pin command" {
         pub user: UserId = 1,
@@ -25,7 +25,7 @@ impl Act for PinContent {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = false;
-    // It keeps for an hour what is there, in a few rows.
+    // A pin takes a few rows, and retains existing data for at most an hour.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
@@ -38,7 +38,7 @@ impl Act for PinContent {
             "the duration of a pin must be between one second and one hour",
         )?;
         let closed = tables::content(change.store, id)?.filter(|content| content.state != ContentState::Open);
-        // The reaper takes the first extent or piece first.
+        // The reaper removes the first extent or piece first.
         let whole = match closed.map(|content| content.layout) {
             Some(Layout::Many(_)) => tables::extent(change.store, id.start())?.is_some(),
             Some(Layout::Pieces(_)) => !tables::pieces_of(change.store, id, 0, 1)?.is_empty(),

@@ -8,8 +8,8 @@ use crate::terms::NewContent;
 use crate::{ContentId, Outcome, UserId, rules, tables};
 
 record! {
-    /// A part of an upload, in one extent; one of the same number that came before goes. The same one again is fine. A larger
-    /// part is an upload of its own, with `Purpose::Part`.
+    /// Stores a single-extent part of a multipart upload, replacing any part of the same number. A retry has no effect.
+    /// A larger part is an upload of its own, with `Purpose::Part`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct PutPart as "part command" {
         pub user: UserId = 1,
@@ -34,7 +34,7 @@ impl Act for PutPart {
         rules::check_part_number(self.number)?;
         let (upload, parts, _) = change.known_parts(user, upload_id)?;
         let same = |part: Part| part.content_id == content_id;
-        // Named before, as a part or as the piece that this has become: its sender must not take the bytes back.
+        // A retry must succeed if the blob is already a part or a piece, or the sender would delete the blob.
         let ours = |content: Content| content.part_of == Some(upload_id);
         if tables::part(change.store, upload_id, self.number)?.is_some_and(same)
             || (parts.completing.is_some() && tables::content(change.store, content_id)?.is_some_and(ours))

@@ -9,7 +9,7 @@ use crate::{BlobId, CopyId, Fault, Outcome, RejectionKind, ServerId, tables};
 use ringmaster_types::simulation::tuned;
 
 const WINDOW_MS: u64 = 24 * 60 * 60 * 1000;
-/// A server's orphans within [`WINDOW_MS`] may be one part in this many of its copies or bytes.
+/// Within [`WINDOW_MS`], a server's orphans may amount to its copies or bytes divided by this number.
 const SHARE: u64 = 100;
 /// Tolerated on any server: a directory node that crashes leaves one orphan for each upload in flight.
 const FLOOR_COPIES: u64 = 64;
@@ -17,7 +17,7 @@ const FLOOR_COPIES: u64 = 64;
 const FLOOR_BYTES: u64 = 1 << 30;
 
 record! {
-    /// A copy that an inventory has found.
+    /// An unreferenced copy that an inventory has found.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Orphan as "orphan" {
         pub blob_id: BlobId = 1,
@@ -27,8 +27,8 @@ record! {
 }
 
 record! {
-    /// Lists copies of blobs that no record names as garbage that is kept for the policy's quarantine. Too many of them
-    /// suggest that the index has lost records, and turn safe mode on.
+    /// Marks copies of unreferenced blobs as garbage that is retained for the policy's quarantine period. Too many of
+    /// them suggest that the index has lost records, and turn safe mode on.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Quarantine as "quarantine of orphans" {
         pub server_id: ServerId = 1,

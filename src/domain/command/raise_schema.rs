@@ -6,15 +6,15 @@ use crate::stop::{Stop, require};
 use crate::{Fault, Outcome, RejectionKind, id_floor, safe_mode, tables};
 
 record! {
-    /// From here on the cluster uses the commands, fields and tables of the next schema. The leader proposes it when all
-    /// members have promised to understand it.
+    /// Enables the commands, fields and tables of the next schema. The leader proposes it when all members have
+    /// committed to supporting that schema.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RaiseSchema as "rise of the schema" {
         pub to: Raised = 1,
     }
 }
 
-/// A schema that a cluster is to rise to. A program that does not know it cannot read it.
+/// The schema to upgrade to. A release that does not know this schema refuses to read the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Raised(pub Schema);
 

@@ -1,10 +1,9 @@
-//! Works off what is doomed, depth first, files and emptied directories alike, and then the contents that nothing names
-//! any more.
+//! Removes the permanently deleted subtrees under `REAP_PARENT`, depth first, and then unreferenced contents.
 //!
-//! `Meta` keeps the place where the last batch ended. Looking for the first row that is left would do as well, but in
-//! an LSM tree it passes over the tombstones of everything removed before: quadratic in the size of the directory.
-//! The place stays true because nothing but `Reap` changes anything there. New arrivals at its top may sort
-//! before the place; they are found when the end was reached and the search starts over.
+//! `Meta` stores the cursor at which the last batch ended. Scanning for the first remaining row instead would pass over
+//! the LSM tombstones of all earlier removals, which is quadratic in the size of the directory. The cursor stays valid
+//! because only `Reap` changes these subtrees. New subtrees may sort before the cursor; they are found when the scan
+//! reaches the end and restarts.
 
 use super::{Act, Schema};
 use crate::change::Change;
@@ -17,17 +16,19 @@ use crate::{ClusterTime, Fault, FileId, Outcome, Table};
 
 /// A command touches about a thousand rows.
 const MAX_ROWS: u32 = 1000;
-/// Looks of one command. Going into a directory takes away no row, and a restored tree may be deeper than any path.
+/// Maximum scans per command. Entering a directory removes no row, and a restored tree may be deeper than any valid
+/// path.
 const MAX_LOOKS: u32 = 250;
-/// A content's own, and where it is listed.
+/// A content's own row, and its row in the list of dead contents.
 const ROWS_OF_CONTENT: u32 = 2;
 
-/// The rows that one look into a directory, or at the dead contents, reads.
+/// The rows read per scan of a directory or of the dead contents.
 fn page_rows() -> usize {
     tuned_count("reaper page", 16, 1..=6)
 }
 
-/// A directory below what is doomed and a key of `Names`: everything in the directory before the key was removed.
+/// A directory under `REAP_PARENT` and a key of `Names`. All of the directory's entries before that key have been
+/// removed.
 struct Place {
     directory: FileId,
     from: Vec<u8>,
@@ -40,13 +41,14 @@ impl Place {
 }
 
 record! {
-    /// Works off what is doomed and dead.
+    /// Removes a batch of permanently deleted entries and dead contents.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct Reap as "reaping" {
-        /// It stops at the first entry after so many rows, which the rows of an entry with properties and a few older
-        /// versions can exceed by some two hundred; no more than 1,000 in any case.
+        /// The number of rows after which to stop; capped at 1,000. The last entry can exceed it by about 200 rows if
+        /// it has properties and old versions.
         pub limit: u32 = 1,
-        /// Room is wanted: what nothing named before this goes though it is not due, since no running read needs it.
+        /// To free space, contents that lost their last reference before this time are released early. No running read
+        /// needs them.
         pub unread_before: ClusterTime = 2,
     }
 }
@@ -54,7 +56,7 @@ record! {
 impl Act for Reap {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
-    // What is doomed may have come before what is below it.
+    // A deleted directory may be restored before its children.
     const WHILE_RESTORING: bool = false;
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
@@ -81,8 +83,8 @@ impl Act for Reap {
     }
 }
 
-/// One look into the directory at `place`: removes its files, goes into the first directory in it, or, when it is
-/// empty, removes it and goes back up. `false` when nothing is doomed.
+/// Scans one page of the cursor's directory: removes files, descends into the first subdirectory or, if the directory
+/// is empty, removes it and ascends. Returns `false` if nothing is left to remove.
 fn reap_from(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut u32) -> Result<bool, Fault> {
     let children = tables::children_with_deleted(change.store, place.directory, &place.from, page_rows())?;
     if children.is_empty() {
@@ -90,7 +92,7 @@ fn reap_from(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut 
     }
     for (key, id) in children {
         let Some(entry) = tables::entry(change.store, id)? else {
-            // Who stops at what leads nowhere never comes to what is behind it.
+            // Remove a dangling name, which would otherwise block all later entries.
             change.store.delete(Table::Names, &key)?;
             *rows = rows.saturating_add(1);
             place.from = keys::after(&key);
@@ -103,7 +105,7 @@ fn reap_from(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut 
         let removal = change.remove_entry(&entry, grants_within(limit.saturating_sub(*rows)))?;
         *rows = rows.saturating_add(removal.rows);
         if !removal.complete {
-            // Who goes on behind it finds the directory empty, and leaves it without its parent.
+            // Resume at this entry. Skipping it would remove its directory as empty and orphan it.
             place.from = key;
             break;
         }
@@ -135,7 +137,7 @@ fn leave(change: &mut Change<'_>, place: &mut Place, limit: u32, rows: &mut u32)
     Ok(true)
 }
 
-/// Releases what extents of dead contents are left. Whether more are.
+/// Releases the remaining extents of dead contents. Returns whether more are due.
 fn bury(change: &mut Change<'_>, limit: u32, unread_before: ClusterTime, rows: &mut u32) -> Result<bool, Fault> {
     let before = *rows;
     let more = bury_some(change, limit, unread_before, rows)?;

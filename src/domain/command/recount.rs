@@ -5,12 +5,12 @@ use crate::simulation::tuned_count;
 use crate::stop::Stop;
 use crate::{Outcome, ServerId, tables};
 
-/// Placements that one command looks at, each with its extent.
+/// Placements read per command, each with its extent.
 const BATCH: usize = 250;
 
 record! {
-    /// Goes on counting what records name at a server whose counters did not add up. The last batch puts the new numbers in
-    /// the place of the old ones. Nothing happens where nothing is to be counted.
+    /// Continues recounting the referenced copies of a server whose counters were inconsistent. The last batch replaces
+    /// the counters. Does nothing if no recount is pending.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Recount as "recount command" {
         pub server_id: ServerId = 1,

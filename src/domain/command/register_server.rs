@@ -10,9 +10,9 @@ const MAX_URL_BYTES: usize = 2048;
 const MAX_ZONE_BYTES: usize = 255;
 
 record! {
-    /// What a file server says about itself. A new data directory becomes a new server. One that is known and up only
-    /// tells where it is now. One that was down comes back with all that it has; one that is not the directory that it was, or
-    /// does not vouch for what is on its disk, in a new epoch, in which none of its copies counts yet.
+    /// Registers a file server. An unknown data directory becomes a new server, and a known server that is up only
+    /// updates its details. A server that was down returns with all its copies. If its data directory was replaced or
+    /// is unverified, it starts a new epoch, in which none of its copies counts yet.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RegisterServer as "registration" {
         pub uuid: ServerUuid = 1,
@@ -22,11 +22,11 @@ record! {
         pub zone: String = 3,
         /// Bytes.
         pub capacity: u64 = 4,
-        /// What the data directory kept of its last registration.
+        /// The incarnation that the data directory stored at its last registration.
         pub last: Option<Incarnation> = 5,
-        /// What it keeps of this one.
+        /// The incarnation that it stores for this registration.
         pub next: Option<Incarnation> = 6,
-        /// It is the directory of the last registration, and does not vouch yet for all that was there: see `Confirm`.
+        /// The data directory is that of the last registration, but its copies are not verified yet: see `Confirm`.
         pub doubts: bool = 7 since Schema::FIRST,
     }
 }
@@ -59,7 +59,7 @@ impl RegisterServer {
             && self.next.is_some()
             && self.next == server.previous
         {
-            // It was sent before the last one and comes after it: nothing is news in it.
+            // A delayed registration that a later one has superseded changes nothing.
             return Ok(Outcome::Server { server_id: server.server_id, epoch: server.epoch });
         }
         let was_eligible = known.as_ref().is_some_and(Server::is_eligible);
@@ -91,15 +91,15 @@ impl RegisterServer {
         Ok(Outcome::Server { server_id: server.server_id, epoch: server.epoch })
     }
 
-    /// Whether it is the data directory of the last registration, gone on from there. A repeated registration shows the
-    /// same `next`; a disk from a backup, or a copied one, shows a `last` that others have followed.
+    /// Whether the data directory continues from the last registration. A retry has the same `next`; a restored or
+    /// cloned disk has an outdated `last`.
     fn continues(&self, server: &Server) -> bool {
         server.incarnation.is_none() || self.last == server.incarnation || self.next == server.incarnation
     }
 
-    /// A server that was down, or is not what it was. Whoever shows the last incarnation has on its disk what records name
-    /// there, since nobody else has had it: that counts again as it is, at once or as soon as the server vouches for it.
-    /// Otherwise it comes in a new epoch, in which none of it does.
+    /// Readmits a server that was down or whose disk has changed. If it presents the latest incarnation, its disk holds
+    /// the copies that the index references, and they count again at once or after `Confirm`. Otherwise it starts a new
+    /// epoch, in which none of them counts.
     fn admit_back(&self, change: &Change<'_>, server: Server) -> Server {
         let leaving = server.leaving && !server.is_empty();
         let mut back = Server {
@@ -116,7 +116,7 @@ impl RegisterServer {
         back
     }
 
-    /// A repeated registration finds the epoch that it was given.
+    /// Whether the registration starts a new epoch. A retry keeps the epoch of the first attempt.
     fn is_new_epoch(&self, server: &Server) -> bool {
         !self.continues(server) || (self.doubts && self.next != server.incarnation)
     }

@@ -1,4 +1,4 @@
-//! Other copies for an extent: what repairs, drains, rebalancing and a changed policy all come to.
+//! Changes the replicas of extents, for repairs, drains, rebalancing and policy changes.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,8 @@ use crate::terms::{MAX_REHOMES, NewHome, Slot};
 use crate::{ExtentAt, Fault, Outcome, RejectionKind, Replica};
 
 record! {
-    /// Puts other copies into records. Each change stands for itself: one that met another state is refused, and the
-    /// others take effect.
+    /// Replaces the replica lists of extents. The changes are independent: a stale change is refused, and the others
+    /// take effect.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Rehome as "rehoming" {
         /// 1 to `MAX_REHOMES`.
@@ -28,7 +28,7 @@ impl Act for Rehome {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = true;
     const WHILE_RESTORING: bool = true;
-    // The safety of files comes before a few rows.
+    // Redundancy takes priority over the space of a few rows.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = false;
 
@@ -60,7 +60,7 @@ fn rehome(change: &mut Change<'_>, model: Option<&RedundancyModel>, new: &NewHom
     }
     let Some(replicas) = fill(change, &extent, &new.slots)? else { return Ok(false) };
     for replica in replicas.iter().filter(|replica| !extent.replicas.contains(replica)) {
-        // A server has one place for a blob, and two extents may have one of the same id, though no node makes any such.
+        // A server has one placement per blob id. Two extents could share an id, although no node creates such extents.
         let placement = tables::placement(change.store, replica.server_id, extent.blob_id)?;
         if placement.is_some_and(|placement| placement.at != new.at) {
             return Ok(false);
@@ -79,7 +79,7 @@ fn rehome(change: &mut Change<'_>, model: Option<&RedundancyModel>, new: &NewHom
     Ok(true)
 }
 
-/// The replicas that the slots come to; nothing where one of them does not stand.
+/// Converts slots to replicas. Returns `None` if any slot is invalid.
 fn fill(change: &Change<'_>, extent: &Extent, slots: &[Slot]) -> Result<Option<Vec<Replica>>, Fault> {
     let mut replicas: Vec<Replica> = Vec::with_capacity(slots.len());
     for slot in slots {

@@ -5,7 +5,7 @@ use crate::stop::Stop;
 use crate::{HoldId, Outcome, tables};
 
 record! {
-    /// Ends a hold. One that has ended, too.
+    /// Ends a backup hold. Succeeds even if the hold has already ended.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Release as "release" {
         pub hold_id: HoldId = 1,

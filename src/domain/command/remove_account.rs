@@ -6,14 +6,14 @@ use crate::tables::MAX_REMOVALS;
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Begins to remove an account. Nobody acts as it from here on, and what it has is its heir's: in a directory that is
-    /// called as the account was, or, without an heir, in the trash of the admin. The rest is `HandOver`'s.
+    /// Starts removing an account, which is disabled at once. Its files move to a directory named after it in the
+    /// heir's tree or, without an heir, to the admin's trash. `HandOver` completes the removal.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RemoveAccount as "removal of an account" {
         /// An admin.
         pub user: UserId = 1,
         pub username: String = 2,
-        /// A username.
+        /// The name of the user who receives the files.
         pub heir: Option<String> = 3,
     }
 }

@@ -5,7 +5,7 @@ use crate::stop::Stop;
 use crate::{Outcome, UserId, rules};
 
 record! {
-    /// Removes a group, and with it what its members reached by it alone. The files stay where they are.
+    /// Removes a group. Its members lose any access that came only from the group. No files are deleted.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RemoveGroup as "removal of a group" {
         /// An admin.

@@ -6,8 +6,8 @@ use crate::stop::Stop;
 use crate::{Outcome, ServerId, rules, tables};
 
 record! {
-    /// Forgets a server that is down or draining and on which no record names a copy. Its garbage rows stay until their
-    /// bytes are given up: see `plan`.
+    /// Removes a server that is down or draining and holds no referenced copy. Its garbage rows stay until their
+    /// erasure is abandoned: see `plan`.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RemoveServer as "removal of a file server" {
         pub server_id: ServerId = 1,
@@ -26,7 +26,7 @@ impl Act for RemoveServer {
         let Some(server) = tables::server(change.store, id)? else { return Ok(Outcome::Done) };
         rules::check_removable(&server)?;
         if let Some(key) = tables::member_key(change.store, server.uuid)? {
-            // Its token must not let it in again.
+            // The row stays, so that the server's join token cannot admit it again.
             tables::put_member_key(change.store, server.uuid, &MemberKey { removed: true, ..key })?;
         }
         tables::delete_server(change.store, id)?;

@@ -8,7 +8,7 @@ use crate::terms::LockProof;
 use crate::{Outcome, UserId, tables};
 
 record! {
-    /// More time for a lock. Who has lost the right to write the file may not keep it locked.
+    /// Renews a lock. The holder must still have write permission.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Renew as "renewal" {
         pub user: UserId = 1,
@@ -22,7 +22,7 @@ impl Act for Renew {
     const SINCE: Schema = Schema::FIRST;
     const REPEATABLE: bool = false;
     const WHILE_RESTORING: bool = false;
-    // It takes no room: its rows take the place of the lock's.
+    // A renewal only replaces the lock's rows, so it needs no space.
     const WHILE_FULL: bool = true;
     const BY_KEY: bool = true;
 

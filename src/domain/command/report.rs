@@ -5,8 +5,8 @@ use crate::stop::Stop;
 use crate::{CopyAt, Fault, Outcome, rules, tables};
 
 record! {
-    /// These copies were found damaged or missing: they stop counting at once, and their files are owed a repair. They
-    /// stay named, since each may be the only one.
+    /// Marks copies as damaged or missing. They stop counting at once, and their extents are queued for repair. They
+    /// stay referenced, since each may be the last copy.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Report as "report of damage" {
         /// 1 to `MAX_COPIES_LISTED`.

@@ -6,7 +6,8 @@ use crate::stop::Stop;
 use crate::{Outcome, rules, tables};
 
 record! {
-    /// Makes an account an admin's, under a new password: for an operator with the cluster secret, whose admin is lost.
+    /// Makes an account an admin and sets its password. An operator with the cluster secret uses it to regain admin
+    /// access.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ResetAdmin as "reset of an admin" {
         pub username: String = 1,

@@ -6,8 +6,8 @@ use crate::stop::Stop;
 use crate::{Outcome, Sha256, UserId, rules, tables};
 
 record! {
-    /// Takes a user's password away, with all sessions and access keys, and the identity that the user is let in by: whoever
-    /// was in the account may have linked another one. The user sets another password by a one-time code.
+    /// Removes a user's password, sessions, access keys and linked identity, which an intruder may have replaced. The
+    /// user sets a new password with a one-time code.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ResetPassword as "reset of a password" {
         /// An admin.
@@ -15,7 +15,7 @@ record! {
         pub username: String = 2,
         /// SHA-256 of the code.
         pub code_hash: Sha256 = 3,
-        /// 60,000 to 30 days.
+        /// Lifetime of the code: one minute to 30 days.
         pub ttl_ms: u64 = 4,
     }
 }

@@ -1,7 +1,8 @@
-//! A new cluster made from a backup: each content with its bytes stored anew, then the rows that name them, then the seal.
+//! Restores a backup into a new cluster: first each content with its re-uploaded data, then the rows that reference
+//! contents, and finally `RestoreDone`.
 //!
-//! Every step may be repeated. What is there already is passed over, and the counts of what came are compared with the
-//! backup's at the end, so that no step can be left out. Until then no other change but the file servers' own is taken.
+//! Every step may be repeated, since existing rows are skipped. At the end the row counts are compared with the
+//! backup's, so that no step can be omitted. Until then users' changes are rejected.
 
 use super::set_policy::replace_policy;
 use super::{Act, Schema};
@@ -18,14 +19,15 @@ use crate::{
 };
 
 record! {
-    /// Rows of a backup's index, into a cluster that never had a user. Until `RestoreDone` nothing but this backup gets in.
+    /// Inserts rows of a backup's index into a cluster that never had a user. Until `RestoreDone`, only data of this
+    /// backup is accepted.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Restore as "restored rows" {
         /// The index's SHA-256.
         pub backup: Sha256 = 1,
         /// At most `MAX_RESTORED`.
         pub rows: Vec<RestoredRow> = 2,
-        /// Cluster time of the backup: what ends at a time ends as long after the restore as it would have after the backup.
+        /// Cluster time of the backup. Expiring items keep the lifetime that they had left at that time.
         pub taken_at: ClusterTime = 3,
     }
 }
@@ -116,7 +118,7 @@ fn put_entry(
     if tables::entry(change.store, entry.file_id)?.is_some() {
         return Ok(());
     }
-    // Counted as they come.
+    // Properties and old versions are counted as they are restored.
     entry.properties = None;
     if let EntryKind::File(file) = &mut entry.kind {
         (file.kept, file.oldest, file.current.shared) = (0, Version(0), 0);
@@ -237,7 +239,7 @@ fn put_user(
     }
     let root = tables::entry(change.store, user.root)?;
     restored::check_root(user, root.as_ref())?;
-    // Whoever had the code asks for another.
+    // One-time codes are not restored; the user must request a new one.
     let unused_until = user.unused_until.map(|until| change.restored_until(until, taken_at));
     tables::put_user(change.store, &User { code: None, unused_until, ..user.clone() })?;
     change.give_none_below(Counter::User, user.user_id.0.saturating_add(1))?;
@@ -245,7 +247,7 @@ fn put_user(
     Ok(())
 }
 
-/// Whoever something can be shared with has a name and a number of the own.
+/// Checks that no user or group has this name or id.
 fn check_new(store: &dyn ReadStore, name: &str, id: GroupId) -> Result<(), Stop> {
     let taken = tables::user_id(store, name)?.is_some() || tables::group_id(store, name)?.is_some();
     require(!taken, RejectionKind::InvalidRequest, "the backup has a duplicate username: verify the backup")?;

@@ -6,13 +6,13 @@ use crate::terms::NewContent;
 use crate::{ContentId, FileId, Outcome, RejectionKind, Sha256, restored, rules, tables};
 
 record! {
-    /// A content of the backup's index, its bytes stored anew. Answers with one row where it names these copies now, with
-    /// none where it was there before.
+    /// Restores a content whose data has been re-uploaded. The outcome counts one row if the content references these
+    /// copies, and none if it already existed with another blob.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RestoreContent as "restored content" {
         pub backup: Sha256 = 1,
         pub content_id: ContentId = 2,
-        /// Its row of `Contents`.
+        /// The content's encoded `Contents` row from the backup.
         pub row: Vec<u8> = 3,
         pub content: NewContent = 4,
     }
@@ -28,7 +28,7 @@ impl Act for RestoreContent {
     fn act(&self, change: &mut Change<'_>) -> Result<Outcome, Stop> {
         let (id, new) = (self.content_id, &self.content);
         let row = restored::content_row(change.store, &self.row)?;
-        // Before the question whether the backup is still let in: a repeated proposal must hear what the first did.
+        // This precedes `admit_backup`, so that a retry gets the original result even after the restore has finished.
         if tables::content(change.store, id)?.is_some() {
             let extent = tables::extent(change.store, id.start())?;
             let ours = extent.is_some_and(|extent| extent.blob_id == new.blob_id);

@@ -6,7 +6,7 @@ use crate::stop::{Stop, reject, require};
 use crate::{Outcome, RejectionKind, Sha256, id_floor, tables};
 
 record! {
-    /// The seal of a restore: puts the cluster into service if all that the backup has is there.
+    /// Finishes a restore: puts the cluster into service if all rows of the backup have arrived.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RestoreDone as "seal of a restore" {
         pub backup: Sha256 = 1,

@@ -7,12 +7,12 @@ use crate::terms::PathRef;
 use crate::{FileId, FilePath, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Takes an entry out of its owner's trash, with all that is below it and all that was granted on it.
+    /// Restores an entry from its owner's trash, with its subtree and grants.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RestoreTrashed as "return from the trash" {
         pub user: UserId = 1,
         pub file_id: FileId = 2,
-        /// Where it is to be; where it was if nothing is said.
+        /// The destination; by default the original path.
         pub to: Option<FilePath> = 3,
     }
 }

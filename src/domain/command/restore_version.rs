@@ -8,7 +8,7 @@ use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{Outcome, RejectionKind, UserId, Version, rules, tables};
 
 record! {
-    /// Makes what a file was what it is: a new version with an old content.
+    /// Creates a new current version with the content of an old version.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RestoreVersion as "return of a version" {
         pub user: UserId = 1,

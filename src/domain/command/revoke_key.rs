@@ -5,7 +5,7 @@ use crate::stop::{Stop, reject};
 use crate::{AccessKey, Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Ends an access key: from here on nothing is done by it.
+    /// Revokes an access key, effective from this log entry.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RevokeKey as "revoking of an access key" {
         pub user: UserId = 1,

@@ -6,7 +6,7 @@ use crate::stop::Stop;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// Has the cluster secret changed. While it is being changed already, nothing more happens.
+    /// Starts a rotation of the cluster secret, unless one is in progress.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct RotateSecret as "change of the cluster secret to be made" {
         /// An admin.

@@ -5,17 +5,18 @@ use crate::rows::ServerState;
 use crate::stop::{Stop, reject};
 use crate::{Epoch, Incarnation, Outcome, RejectionKind, ServerId, tables};
 
-/// A server that was up for so long is not flapping.
+/// A server that has been up for this long is not flapping.
 const STEADY_MS: u64 = 10 * 60 * 1000;
 
 record! {
-    /// Marks a server down and closes the ring: one row of work and the ring's, however many files the server held. From
-    /// here on its copies do not count, so in each record the next one is the primary at once.
+    /// Marks a server down and removes it from the ring. The cost is independent of the number of its copies. They stop
+    /// counting, so each extent's next replica becomes the primary at once.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ServerDown as "death of a file server" {
         pub server_id: ServerId = 1,
         pub epoch: Epoch = 2,
-        /// As which the leader has missed it. One that has registered since is not meant.
+        /// The incarnation that the leader found unresponsive. The command is rejected if the server has registered
+        /// since.
         pub incarnation: Option<Incarnation> = 3,
     }
 }

@@ -5,7 +5,7 @@ use crate::stop::Stop;
 use crate::{Epoch, Outcome, ServerId};
 
 record! {
-    /// Whether a file server has room for new files, by its own word.
+    /// Records whether a file server reports that it is too full for new files.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ServerFull as "word of a full file server" {
         pub server_id: ServerId = 1,

@@ -6,13 +6,14 @@ use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// What an admin says of another account. Nobody says anything of the own one, so that one admin is left.
+    /// Changes whether an account is disabled or an admin. Admins cannot change their own account, so that one admin
+    /// always remains.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetAccount as "change of an account" {
         /// An admin.
         pub user: UserId = 1,
         pub username: String = 2,
-        /// Nobody acts as the user, whose sessions and access keys end at once. What is the user's stays, and so does what was shared.
+        /// Disabling ends the user's sessions and access keys at once. The user's files and shares stay.
         pub disabled: Option<bool> = 3,
         pub admin: Option<bool> = 4,
     }
@@ -35,7 +36,7 @@ impl Act for SetAccount {
         )?;
         let disabled = self.disabled.unwrap_or(user.disabled);
         let (user_id, admin) = (user.user_id, self.admin.unwrap_or(user.admin));
-        // What an admin has said holds, whatever the issuer goes on to say.
+        // An admin right that is set here is no longer attributed to the identity provider.
         let admin_by_issuer = user.admin_by_issuer && self.admin.is_none();
         if user.disabled && !disabled {
             change.revoke_locks_of(user_id)?;

@@ -6,7 +6,7 @@ use crate::stop::Stop;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// A user says whether what strangers share waits until it was accepted. What waits already goes on waiting.
+    /// Sets whether shares from unfamiliar users need the user's acceptance. Pending shares stay pending.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetAsksFirst as "wish to be asked first" {
         pub user: UserId = 1,

@@ -6,13 +6,13 @@ use crate::stop::Stop;
 use crate::{Outcome, UserId, rules};
 
 record! {
-    /// Takes a user into a group, who has from then on what the group was given. Of who is in it already it says anew whether
-    /// the user manages it, and the user stays in it whatever an issuer says.
+    /// Adds a user to a group, or updates whether a member manages it. The membership then no longer depends on an
+    /// identity provider.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetGroupMember as "member of a group to be set" {
-        /// Who manages the group, or an admin.
+        /// A manager of the group, or an admin.
         pub user: UserId = 1,
-        /// Its name.
+        /// The group's name.
         pub group: String = 2,
         pub username: String = 3,
         pub manager: bool = 4,

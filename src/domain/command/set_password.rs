@@ -7,7 +7,8 @@ use crate::terms::PasswordProof;
 use crate::{Outcome, RejectionKind, Sha256, UserId, rules, tables};
 
 record! {
-    /// Another password for the user's own account. All other sessions end: whoever knew the old one may have opened them.
+    /// Changes the user's own password. All other sessions end, since an intruder may have opened them with the old
+    /// password.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetPassword as "change of a password" {
         pub user: UserId = 1,
@@ -41,7 +42,7 @@ impl Act for SetPassword {
                 "this code was already used, or has expired: ask an admin for a new one",
             )?,
         }
-        // A code for who had forgotten the password is worth nothing to who knows it again.
+        // A pending reset code is obsolete once a password is set.
         let user = User { password_hash: self.password_hash.clone(), code: None, ..user };
         tables::put_user(change.store, &user)?;
         change.end_sessions(self.user, self.keep.as_ref())?;

@@ -7,7 +7,7 @@ use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{Outcome, Rejection, RejectionKind, UserId, rules};
 
 record! {
-    /// Sets and removes properties of a file or a directory, all of them or none. What is to be removed need not be there.
+    /// Atomically sets and removes properties of a file or directory. Removing an absent property is not an error.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetProperties as "properties of an entry" {
         pub user: UserId = 1,
@@ -20,10 +20,10 @@ record! {
 }
 
 impl SetProperties {
-    /// What can be told of it alone, for who would carry it further.
+    /// Runs the checks that need no state, so that a node can reject the command before proposing it.
     ///
     /// # Errors
-    /// What is refused in any case.
+    /// The rejection of an invalid command.
     pub fn check(&self) -> Result<(), Rejection> {
         // Nothing is read, so there is no fault.
         settle(rules::check_properties(&self.set, &self.remove)).unwrap_or(Ok(()))

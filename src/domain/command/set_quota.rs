@@ -6,12 +6,12 @@ use crate::stop::{Stop, reject, require};
 use crate::{Outcome, RejectionKind, UserId, tables};
 
 record! {
-    /// A user's own bounds. Below what the user has, they take nothing away and let nothing in.
+    /// Sets a user's quota. A quota below the current usage deletes nothing, but rejects further growth.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetQuota as "quota" {
-        /// Whose.
+        /// The user whose quota is set.
         pub user: UserId = 1,
-        /// 0 for no bound; nothing for the policy's.
+        /// 0 means unlimited; `None` uses the policy's default.
         pub max_bytes: Option<u64> = 2,
         pub max_files: Option<u64> = 3,
     }

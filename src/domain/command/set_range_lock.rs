@@ -56,7 +56,7 @@ impl Act for SetRangeLock {
     }
 }
 
-/// Per file. They share one row.
+/// Maximum locked ranges per file. They share one row.
 const MAX_RANGES: usize = 1000;
 
 impl SetRangeLock {

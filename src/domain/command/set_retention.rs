@@ -7,9 +7,10 @@ use crate::terms::FileRef;
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// For how long a directory keeps what is below it. All three values are set: nothing for what is said further up.
+    /// Sets the retention of old versions and trash below a directory. All three values are replaced; `None` inherits
+    /// the value.
     ///
-    /// What is kept already stays until the time that it has: they count for the next update and the next delete.
+    /// The new values apply to later updates and deletions. Data that is already retained keeps its expiry time.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetRetention as "retention of a directory" {
         pub user: UserId = 1,

@@ -11,7 +11,7 @@ record! {
     pub struct SetSafeMode as "start of safe mode" {
         pub reason: SafeModeReason = 1,
         pub detail: String = 2,
-        /// The admin who asks; `None` when a node has found the cause.
+        /// The requesting admin; `None` when a node has found the cause.
         pub admin: Option<UserId> = 3,
     }
 }

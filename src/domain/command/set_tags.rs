@@ -8,7 +8,7 @@ use crate::terms::{FileRef, LockProof, Precondition};
 use crate::{Outcome, UserId, rules, tables};
 
 record! {
-    /// Gives a file other tags, in the place of all that it has. It stays at its version: the bytes are the same.
+    /// Replaces all tags of a file without creating a version.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SetTags as "tags of a file" {
         pub user: UserId = 1,

@@ -11,7 +11,7 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct SettlePatches as "end of compaction" {
         pub file_id: FileId = 1,
-        /// Its row in `Patched` when the work began.
+        /// The file's row in `Patched` when the work began.
         pub seen: PatchedFile = 2,
         /// The content that was hashed, and its digest.
         pub content_id: Option<ContentId> = 3,

@@ -8,12 +8,12 @@ use crate::terms::FileRef;
 use crate::{FileId, Outcome, Permission, ReadStore, RejectionKind, UserId, tables};
 
 record! {
-    /// A grant on what is the user's own. A second grant to the same user, or group, replaces the first.
+    /// Grants access to an entry that the user owns. A second grant to the same user or group replaces the first.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Share as "share" {
         pub user: UserId = 1,
         pub file: FileRef = 2,
-        /// The username of who is given it, or the name of a group.
+        /// The name of the receiving user or group.
         pub with: String = 3,
         pub permission: Permission = 4,
     }
@@ -35,7 +35,7 @@ impl Act for Share {
         )?;
         let (file_id, permission) = (reached.entry.file_id, self.permission);
         let waits = match tables::any_grant(change.store, grantee.id, file_id)? {
-            // Who has accepted less was asked once.
+            // Changing the permission of an accepted share needs no new acceptance.
             Some(before) => before.waits,
             None => {
                 let waits = !grantee.is_group && rules::waits_for_answer(change.store, self.user, grantee.id)?;
@@ -55,7 +55,7 @@ impl Act for Share {
     }
 }
 
-/// Whether one more may be shared with somebody.
+/// Checks that the grantee can receive another share.
 fn check_room(store: &dyn ReadStore, grantee: &Grantee, waits: bool) -> Result<(), Stop> {
     let (most, detail) = if grantee.is_group {
         let detail = "that group already has the maximum of 250 shares: share a parent directory, or ask a group manager to \
@@ -68,7 +68,7 @@ fn check_room(store: &dyn ReadStore, grantee: &Grantee, waits: bool) -> Result<(
     };
     let given = tables::grants_of(store, grantee.id, FileId(0), most)?;
     require(given.len() < most, RejectionKind::TooManyRequests, detail)?;
-    // Strangers do not take the room of others.
+    // Pending shares have a lower limit, so that unsolicited shares cannot crowd out others.
     let waiting = given.iter().filter(|grant| grant.waits).count();
     let detail = "that user already has the maximum of 100 pending shares: ask the user to accept or decline them";
     require(!waits || waiting < rules::MAX_WAITING, RejectionKind::TooManyRequests, detail)

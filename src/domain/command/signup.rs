@@ -5,7 +5,8 @@ use crate::record::declare::record;
 use crate::stop::Stop;
 
 record! {
-    /// A new account with an empty tree, whoever asks. The first one is the cluster's admin. Nodes propose `Enroll`.
+    /// The legacy form of a signup, which ignores the signup policy. The first account is the cluster's admin. Nodes
+    /// propose `Enroll` instead.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Signup as "signup" {
         pub username: String = 1,

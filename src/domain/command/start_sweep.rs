@@ -6,7 +6,7 @@ use crate::rows::SweepKind;
 use crate::stop::Stop;
 
 record! {
-    /// Begins a walk over all files. Where one is under way, another one follows it.
+    /// Starts a sweep over all files. If a sweep is running, it gets another pass.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct StartSweep as "start of a sweep" {
         pub kind: SweepKind = 1,

@@ -6,8 +6,7 @@ use crate::stop::Stop;
 use crate::{Outcome, tables};
 
 record! {
-    /// Ends a walk. One that was stopped stays known as that, so that nothing begins it again by itself before a server
-    /// joins.
+    /// Stops a sweep. It stays recorded as paused, so that it does not restart automatically before a server joins.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct StopSweep as "end of a sweep" {
         pub kind: SweepKind = 1,

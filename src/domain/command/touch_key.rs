@@ -6,7 +6,7 @@ use crate::stop::Stop;
 use crate::{AccessKey, Outcome, tables};
 
 record! {
-    /// An access key is in use. Nodes say so once a day, so that its user sees which of them nobody needs any more.
+    /// Records the use of an access key. Nodes propose it once a day, so that users can identify unused keys.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct TouchKey as "use of an access key" {
         pub access_key: AccessKey = 1,

@@ -6,7 +6,7 @@ use crate::stop::Stop;
 use crate::{Outcome, Sha256, tables};
 
 record! {
-    /// A session is in use. Nodes say so once an hour, so that of many sessions those that nobody uses give way.
+    /// Records the use of a session. Nodes propose it once an hour, so that idle sessions are evicted first.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct TouchSession as "use of a session" {
         pub token_hash: Sha256 = 1,

@@ -6,7 +6,7 @@ use crate::stop::Stop;
 use crate::{Outcome, ServerId};
 
 record! {
-    /// Takes a draining server back.
+    /// Cancels the drain of a server.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Undrain as "undrain" {
         pub server_id: ServerId = 1,
@@ -33,7 +33,7 @@ impl Act for Undrain {
         if drains {
             change.enter_ring(self.server_id)?;
             if server.named() > 0 {
-                // What was copied away from it in the meantime may be one copy too many now.
+                // Extents that were copied elsewhere during the drain may now have a surplus copy.
                 change.begin_sweep(SweepKind::Copies)?;
             }
         }

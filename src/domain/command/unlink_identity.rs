@@ -6,7 +6,7 @@ use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, UserId, rules, tables};
 
 record! {
-    /// Has no issuer let the user in any more.
+    /// Removes the external identity from the user's account.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct UnlinkIdentity as "unlinking of an identity" {
         pub user: UserId = 1,

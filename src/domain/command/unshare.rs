@@ -7,12 +7,12 @@ use crate::terms::FileRef;
 use crate::{Outcome, RejectionKind, UserId, tables};
 
 record! {
-    /// Takes a grant back.
+    /// Revokes a grant.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Unshare as "unshare" {
         pub user: UserId = 1,
         pub file: FileRef = 2,
-        /// The username of who had it, or the name of a group.
+        /// The name of the user or group that has the grant.
         pub with: String = 3,
     }
 }

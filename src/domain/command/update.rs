@@ -7,7 +7,7 @@ use crate::terms::{FileRef, LockProof, NewContent, Precondition};
 use crate::{Outcome, UserId, rules};
 
 record! {
-    /// A new version of a file that is there.
+    /// Writes a new version of an existing file.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Update as "update" {
         pub user: UserId = 1,

@@ -5,14 +5,14 @@ use crate::rows::WrappedKey;
 use crate::stop::{Stop, require};
 use crate::{Outcome, RejectionKind, tables};
 
-/// A secret of 32 bytes, sealed, and some more.
+/// Fits a sealed 32-byte secret with space to spare.
 const LONGEST: usize = 128;
 
 record! {
-    /// Has the data key be this one: the cluster's first, the same under another cluster secret, or another one.
+    /// Stores the wrapped data key: the initial key, the same key under a new cluster secret, or a new key.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct WrapKey as "data key to be kept" {
-        /// What stands there now: of two nodes that do this at once one is late.
+        /// The expected current value, so that only one of two concurrent changes succeeds.
         pub before: Option<WrappedKey> = 1,
         pub next: WrappedKey = 2,
     }

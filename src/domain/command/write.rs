@@ -6,20 +6,20 @@ use crate::terms::{NewContent, NewLock, PathRef, Replace};
 use crate::{Outcome, UserId, rules};
 
 record! {
-    /// A new file, with its missing parents. Where `replace` says so, the next version of the file that is there.
+    /// Creates a file with its missing parents. With `replace`, an existing file gets a new version.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Write as "write" {
         pub user: UserId = 1,
         pub at: PathRef = 2,
         pub content: NewContent = 3,
         pub replace: Option<Replace> = 4,
-        /// It is locked from the beginning, so that nobody comes between: clients of WebDAV lock a name before they write.
+        /// Locks the file atomically with the write. WebDAV clients lock a name before they upload its data.
         pub locked: Option<NewLock> = 5,
     }
 }
 
 impl Write {
-    /// One to where nothing is.
+    /// A write to a free path.
     pub const fn new(user: UserId, at: PathRef, content: NewContent) -> Self {
         Self { user, at, content, replace: None, locked: None }
     }

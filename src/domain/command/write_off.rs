@@ -6,7 +6,7 @@ use crate::rows::{Extent, ServerState};
 use crate::stop::{Stop, require};
 use crate::{ExtentAt, Fault, Outcome, RejectionKind, rules, tables};
 
-/// Each changes up to 13 rows.
+/// Maximum extents per command. Each changes up to 13 rows.
 const MAX_EXTENTS: usize = 64;
 
 record! {

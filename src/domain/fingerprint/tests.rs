@@ -1,5 +1,5 @@
-//! The bytes of each request's fingerprint, held by `src/domain/tests/golden/requests.txt`. A line there that changes makes every
-//! repeat across an upgrade a refusal. `UPDATE_GOLDEN=1` writes the file anew.
+//! Compares the bytes of each request's fingerprint with `src/domain/tests/golden/requests.txt`. If a line changes,
+//! retries of that request across an upgrade are refused. `UPDATE_GOLDEN=1` rewrites the file.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -15,7 +15,7 @@ fn path(owner: Option<&str>, path: &str) -> PathRef {
     PathRef { owner: owner.map(str::to_owned), path: FilePath::parse(path).expect("the path is valid") }
 }
 
-/// With a blob and a copy of one attempt.
+/// A content whose blob id and receipt differ for each attempt.
 fn content(attempt: u8) -> NewContent {
     let (server_id, epoch, received_at) = (ServerId(attempt.into()), Epoch(1), ClusterTime(attempt.into()));
     NewContent {

@@ -8,12 +8,12 @@ use crate::{Fault, ReadStore, query, tables};
 /// change the copies of an extent, and they do not lower its margin below the target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Conditions {
-    /// Without their counters, which every write changes.
+    /// The servers without their counters, which every write changes.
     servers: Vec<Server>,
     target: Margin,
     /// Rises when a copy is reported as damaged or missing, among other events.
     losses: u64,
-    /// Without its progress. It reveals a change of the policy that was reverted.
+    /// The copies sweep without its progress. It reveals a policy change that was reverted.
     sweep: Option<Sweep>,
     is_restoring: bool,
 }

@@ -1,7 +1,8 @@
-//! Measures the redundancy of all stored data, by judging every extent's record with the [`RedundancyModel`].
+//! Measures the redundancy of all stored data, by evaluating every extent's record with the [`RedundancyModel`].
 //!
-//! It only reads, and knows no clock. A small index is measured for each request. A large one is scanned page by page in the
-//! background, and the resulting [`Measurement`] is checked against the state whenever it is used. Start with [`report`].
+//! It only reads, and uses no clock. A small index is measured for each request. A large one is scanned page by page in
+//! the background, and the resulting [`RedundancyMeasurement`] is checked against the state whenever it is used. Start
+//! with [`report`].
 
 mod conditions;
 mod scan;

@@ -13,15 +13,15 @@ use crate::{ContentId, ExtentAt, Fault, FileId, ReadStore, Table, query};
 
 /// The extents that are kept as examples of each kind of shortage.
 const EXAMPLES: usize = 20;
-/// The most files that a scan remembers, in about 10 MB. Beyond that, a file of several contents may count more than once.
+/// Maximum files that a scan tracks, in about 10 MB. Beyond that, a file of several contents may count more than once.
 const REMEMBERED_FILES: usize = 100_000;
-/// The least that a write is committed with.
+/// The minimum margin with which a write is committed.
 const ONE_COPY: Margin = Margin { disks: 1, machines: 1, zones: 1 };
 
 /// How an extent falls short of the target, the worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Shortage {
-    /// With the number of copies that count.
+    /// The extent has this number of valid copies.
     Copies(usize),
     WrittenOff,
 }
@@ -46,7 +46,7 @@ impl Shortage {
     }
 }
 
-/// What an extent was stored for.
+/// The file or upload for which an extent was stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ExtentOwner {
     File(FileId),
@@ -63,7 +63,7 @@ struct ShortExtent {
     missing_copies: u64,
 }
 
-/// The short extents among some consecutive rows of one state.
+/// The under-replicated extents among consecutive rows of one snapshot.
 #[derive(Debug)]
 pub struct ScanPage {
     conditions: Conditions,
@@ -75,7 +75,7 @@ pub struct ScanPage {
 }
 
 impl ScanPage {
-    /// Reads at most `limit` contents and `limit` rows of extents, starting at [`Scan::position`].
+    /// Reads at most `limit` contents and `limit` rows of extents, starting at [`RedundancyScan::position`].
     ///
     /// # Errors
     /// When the storage fails.
@@ -149,7 +149,8 @@ fn owner(
     }))
 }
 
-/// Whether repair could improve a short extent, but has nothing that leads it there.
+/// Whether repair could improve an under-replicated extent, but would find it neither in the queue nor through a
+/// server.
 fn is_unqueued(
     store: &dyn ReadStore,
     model: &RedundancyModel,
@@ -178,7 +179,7 @@ fn is_unqueued(
 pub struct Scan {
     position: Option<ExtentAt>,
     partial: Option<Measurement>,
-    /// Where each file is counted.
+    /// The shortage under which each file is counted.
     files: BTreeMap<ExtentOwner, Shortage>,
 }
 
@@ -224,7 +225,7 @@ pub struct Measurement {
     conditions: Conditions,
     /// The servers' counters when the scan began.
     tallies: Vec<Tally>,
-    /// The last ones of the scan, because repair works in about the same order.
+    /// The last extents found of each shortage. Repair works in about the same order, so it reaches these last.
     examples: BTreeMap<Shortage, VecDeque<ExtentAt>>,
     has_unqueued: bool,
 }
@@ -243,12 +244,12 @@ impl Measurement {
         examples.push_front(extent.at);
     }
 
-    /// Whether it found an extent that repair could improve, and that only a sweep will find.
+    /// Whether the scan found an extent that repair could improve, and that only a sweep will find.
     pub const fn has_unqueued(&self) -> bool {
         self.has_unqueued
     }
 
-    /// Whether repairs, refills and deletions can change its figures, so that it should be repeated soon.
+    /// Whether repairs, refills and deletions can change the figures, so that the scan should be repeated soon.
     ///
     /// # Errors
     /// When the storage fails.
@@ -261,8 +262,9 @@ impl Measurement {
         RedundancyReport { examples: self.examples.into_values().flatten().collect(), ..self.report }
     }
 
-    /// What can still be claimed in a later state. Good news lasts while the conditions are unchanged. Each kind of shortage
-    /// is reported while one of its examples still has it, so that unrelated events do not interrupt an alert.
+    /// The part of the measurement that still holds in a later state. A healthy result holds while the conditions are
+    /// unchanged. Each kind of shortage is reported while one of its examples still has it, so that unrelated events do
+    /// not interrupt an alert.
     ///
     /// # Errors
     /// When the storage fails.

@@ -23,11 +23,11 @@ pub struct RedundancyReport {
     pub by_copies: [DataAmount; MAX_COPIES as usize + 1],
     /// Unreadable data that an admin has written off. It is part of no other field.
     pub written_off: DataAmount,
-    /// What repair must copy to bring all readable data to the target.
+    /// The bytes that repair must copy to bring all readable data to the target.
     pub bytes_to_copy: u64,
     /// A lower bound for the margin of every extent.
     pub weakest: Margin,
-    /// A few of the extents that are short.
+    /// A few of the under-replicated extents.
     pub examples: Vec<ExtentAt>,
 }
 

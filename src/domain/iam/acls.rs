@@ -1,4 +1,4 @@
-//! What ACLs permit, and which ACL a request produces.
+//! Evaluates ACLs, and builds the ACL that a request specifies.
 
 use super::action::Action;
 use super::context::{Request, Target};
@@ -121,7 +121,7 @@ pub fn new_object_acl(
     requested.unwrap_or(AclRequest::Canned(CannedAcl::Private)).acl(owner, bucket_owner).stored(bucket_owner)
 }
 
-/// The ACL that governs an action and the permission that it must grant. `None` if ACLs have no say.
+/// The ACL that governs an action and the permission that it must grant. `None` if ACLs do not apply.
 pub(super) fn governing<'a>(action: Action, target: &Target<'a>) -> Option<(&'a Acl, AclPermission)> {
     use Action as A;
     if target.ownership == Some(Ownership::BucketOwnerEnforced) {

@@ -7,7 +7,7 @@ use crate::rows::Pattern;
 macro_rules! actions {
     ($($(#[$meta:meta])* $variant:ident = $number:literal),* $(,)?) => {
         numbered! {
-            /// What a request does, under Amazon's name for the permission.
+            /// An S3 action, under Amazon's name for its permission.
             #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
             pub enum Action as "action" {
                 $($(#[$meta])* $variant = $number,)*

@@ -54,7 +54,7 @@ pub struct Target<'a> {
     pub ownership: Option<Ownership>,
     /// The bucket's block combined with the cluster's.
     pub block: PublicAccessBlock,
-    /// Of the addressed version, if it exists.
+    /// The ACL of the addressed version, if it exists.
     pub object_acl: Option<&'a Acl>,
     pub object_tags: &'a [NamedText],
 }

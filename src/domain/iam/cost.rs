@@ -1,6 +1,7 @@
-//! Estimates the work of evaluating a policy, in the nominal nanoseconds of [`Allowance`](crate::allowance::Allowance).
+//! Estimates the work of evaluating a policy, in the nominal nanoseconds of
+//! [`WorkAllowance`](crate::allowance::WorkAllowance).
 //!
-//! Commands stop by these numbers, so changing one needs a new schema.
+//! These numbers decide where commands stop, so changing one needs a new schema.
 
 use super::pattern::search_cost;
 use crate::path::MAX_PATH_BYTES;
@@ -8,7 +9,7 @@ use crate::rows::{BucketPolicy, ConditionTest, Pattern};
 
 /// Decoding a statement, a condition or a part of a pattern.
 const LOAD_ELEMENT: usize = 150;
-/// Comparing one.
+/// Comparing a statement, a condition or a part of a pattern.
 const COMPARE_ELEMENT: usize = 10;
 /// Looking up the value of a condition, or preparing an evaluation.
 const LOOKUP: usize = 200;
@@ -56,7 +57,7 @@ impl PolicyCost {
         cost
     }
 
-    /// Of `count` evaluations for a path or its ancestors, which share their searches.
+    /// The cost of `count` evaluations for a path or its ancestors, which share their searches.
     pub(crate) fn of_evaluations(self, count: usize, path: &[String]) -> usize {
         count * self.evaluation + self.per_path_byte * path.iter().map(|name| name.len() + 1).sum::<usize>()
     }

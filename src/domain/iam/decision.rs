@@ -41,7 +41,7 @@ pub(crate) fn evaluate_cached(request: &Request<'_>, target: &Target<'_>, search
     }
     match governing(request.action, target) {
         Some((acl, needed)) if permits(acl, needed, request, target.block) => Decision::Allowed,
-        // The ACL of another user's object is that user's to show and to change.
+        // Owning the bucket gives no access to the ACL of another user's object.
         Some((_, AclPermission::ReadAcp | AclPermission::WriteAcp)) if is_owner => Decision::Denied,
         _ if is_owner => Decision::Allowed,
         _ => Decision::Unstated,

@@ -1,7 +1,8 @@
 //! Evaluation of bucket policies and ACLs by Amazon's rules.
 //!
 //! This module reads no store and knows nothing of shares or access keys: the caller supplies the bucket's settings and
-//! combines the [`Decision`] with its own rules. Start with [`evaluate()`]. `limits` bounds the cost of one evaluation.
+//! combines the [`IamDecision`] with its own rules. Start with [`evaluate()`]. `limits` bounds the cost of one
+//! evaluation.
 
 mod acls;
 mod action;

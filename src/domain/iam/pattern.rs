@@ -20,7 +20,7 @@ pub(super) struct Variables<'a> {
     pub(super) id: String,
 }
 
-/// What a variable adds to [`search_cost`].
+/// The cost that a variable adds to [`search_cost`].
 const VARIABLE_COST: usize = 8;
 
 /// Returns `None` for an unknown or unterminated variable.
@@ -112,7 +112,8 @@ impl Matcher<'_> {
     }
 }
 
-/// The most comparisons that [`Matcher::matches`] makes per character of the text. It is 0 for a pattern with at most one `*`.
+/// The most comparisons that [`PatternMatcher::matches`] makes per character of the text. It is 0 for a pattern with at
+/// most one `*`.
 pub(super) fn search_cost(pattern: &Pattern) -> usize {
     let part_cost = |part: &PatternPart| match part {
         PatternPart::Text(text) => text.len(),

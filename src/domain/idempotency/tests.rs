@@ -1,4 +1,4 @@
-//! A repeat hears what the first attempt heard, whatever has become of the entry.
+//! A retry gets the response of the first attempt, even if the entry has changed since.
 
 use super::*;
 use crate::record::Record;
@@ -9,16 +9,16 @@ use crate::{
 };
 
 const ADA: UserId = UserId(1);
-/// What is kept of an outcome, in bytes, at the most.
+/// The maximum size of a stored outcome.
 const KEPT_BYTES: usize = 64;
-/// A real time, so that sizes are what they are in use.
+/// A realistic time, so that encoded sizes match those in production.
 const NOW: u64 = 1_800_000_000_000;
 
 struct Stage {
     store: MemoryStore,
     now: u64,
     blobs: u128,
-    /// What was answered, and to what.
+    /// Each proposal with its response.
     told: Vec<(Proposal, CommandResult)>,
 }
 
@@ -48,7 +48,8 @@ impl Stage {
         self.apply(Proposal::new(command.into())).expect("the command is allowed")
     }
 
-    /// Under a name of its own, and again at once. Says how many bytes are kept of it.
+    /// Applies a command with a new idempotency key, and retries at once. Returns the result and the size of the stored
+    /// outcome in bytes.
     fn once(&mut self, command: impl Into<Command>) -> (CommandResult, usize) {
         self.now += 1000;
         let id = format!("c:{}", self.told.len());
@@ -72,10 +73,10 @@ impl Stage {
         (answer, kept)
     }
 
-    /// Everything again: nothing happens, and each hears what it heard.
+    /// Retries all proposals, and checks that each gets its first response and adds no rows.
     fn repeat(&mut self) {
         for (mut proposal, answer) in self.told.clone() {
-            // Another attempt brings other copies.
+            // A retry has uploaded other copies.
             if let Command::Write(command::Write { content, .. }) | Command::Update(command::Update { content, .. }) =
                 &mut proposal.command
             {
@@ -84,7 +85,7 @@ impl Stage {
             }
             let before = self.store.clone();
             assert_eq!(shown(self.apply(proposal)), shown(answer));
-            // The clock may have gone on.
+            // Only the number of rows is compared, because the clock may have advanced.
             let rows = |store: &MemoryStore| store.rows().count();
             assert_eq!(rows(&self.store), rows(&before));
         }
@@ -109,7 +110,7 @@ impl Stage {
     }
 }
 
-/// What a user sees.
+/// Clears the fields of a result that users cannot see.
 fn shown(mut answer: CommandResult) -> CommandResult {
     if let Ok(Outcome::Stat(stat)) = &mut answer {
         stat.content.iter_mut().for_each(|content| content.blob_id = BlobId(0));
@@ -143,7 +144,7 @@ fn a_repeat_hears_the_first_answer_whatever_has_become_of_the_file() {
     let (_, kept) = stage.once(command::Mkdir { user, at: at("/b"), keeps_nothing: false });
     assert!(kept <= KEPT_BYTES, "a mkdir keeps {kept} bytes");
 
-    // The file moves on, is locked, renamed, and deleted.
+    // The file is updated, locked, renamed and deleted.
     let (content, by_path) = (stage.content(), FileRef::Path(at("/a/file")));
     let update = command::Update { user, file: by_path, content, precondition: None, lock: None };
     let (_, kept) = stage.once(update);
@@ -165,7 +166,7 @@ fn a_repeat_hears_the_first_answer_whatever_has_become_of_the_file() {
         file,
         recursive: false,
         precondition: None,
-        // The move has ended it.
+        // The move has ended the lock.
         lock: None,
         permanently: false,
         break_locks: false,

@@ -1,5 +1,5 @@
-//! Where files should be, so that the servers' counts of primaries level out, beside the weights of the servers, and each
-//! file's backups are its primary's successors.
+//! Plans rebalancing: each server's number of primaries should match its weight, and each extent's backups should be on
+//! its primary's successors.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use ringmaster_types::simulation::tuned;
 
 /// Fewer files than this are not worth moving.
 const LEAST_GAP: u64 = 8;
-/// File servers that a reason names.
+/// Maximum file servers listed in a message.
 const MAX_NAMED: usize = 10;
 
 /// The members of the ring that can take files.
@@ -19,7 +19,7 @@ fn members(scene: &ClusterView) -> impl Iterator<Item = &Server> {
     scene.ring.iter().filter_map(|id| scene.servers.get(id)).filter(|server| server.is_eligible())
 }
 
-/// Why copies cannot be moved or made as they should be, in words with what to do; nothing where enough file servers take
+/// A message that explains why copies cannot be moved or created, and what to do; `None` if enough file servers accept
 /// files.
 pub(super) fn hindrance(scene: &ClusterView, refusals: &BTreeMap<ServerId, String>) -> Option<String> {
     let wanted = scene.copies.max(2);
@@ -38,7 +38,8 @@ pub(super) fn hindrance(scene: &ClusterView, refusals: &BTreeMap<ServerId, Strin
     ))
 }
 
-/// Which servers take no new files, and why, in words; the first ten. `refusals` are those whose disks take no writes.
+/// Describes why servers accept no new files, for at most ten of them. `refusals` lists the servers whose disks reject
+/// writes.
 pub fn unable<'a>(servers: impl Iterator<Item = &'a Server>, refusals: &BTreeMap<ServerId, String>) -> Vec<String> {
     let told = |server: &Server| {
         let id = server.server_id;
@@ -53,14 +54,14 @@ pub fn unable<'a>(servers: impl Iterator<Item = &'a Server>, refusals: &BTreeMap
     servers.filter_map(told).take(MAX_NAMED).collect()
 }
 
-/// Whether what the fullest server has too much and what the emptiest lacks are more than `percent` of the mean together.
+/// Whether the largest surplus and the largest deficit of primaries together exceed `percent` of the mean.
 ///
 /// Sole copies move only when an operator asks for it, because afterwards the loss of any one server loses files.
 pub(super) fn is_uneven(scene: &ClusterView, percent: u32) -> bool {
     scene.copies > 1 && Loads::of(scene, members(scene)).are_uneven(percent)
 }
 
-/// How many primaries each member has, as far as this window has planned it.
+/// The load of each ring member, including the moves planned in this window.
 pub(super) struct Loads {
     members: BTreeMap<ServerId, Load>,
     shares: Shares,
@@ -73,21 +74,21 @@ struct Load {
     /// Primaries and backups.
     copies: u64,
     weight: u64,
-    /// What its part of all is, rounded up.
+    /// The server's fair share of all primaries, rounded up.
     share: u64,
-    /// It only gives files away.
+    /// A full server can only be the source of a move.
     is_full: bool,
 }
 
 impl Load {
-    /// Beside those of others, with so many more.
+    /// The weighted load with `more` additional primaries.
     fn with(&self, more: u64) -> u128 {
         load(self.primaries + more, self.weight)
     }
 }
 
 impl Loads {
-    /// For a walk: the servers that take files, and the full ones that have more than those have on average.
+    /// The loads for a sweep: the eligible servers, and full servers whose load exceeds the mean of the eligible ones.
     pub(super) fn new(scene: &ClusterView) -> Self {
         let weight = |server: &Server| scene.weight(server);
         let primaries = members(scene).map(|server| server.primaries).fold(0, u64::saturating_add);
@@ -123,7 +124,7 @@ impl Loads {
         percent > 0 && too_much.saturating_add(too_little) > allowed.max(tuned("smallest imbalance", LEAST_GAP, 2..=8))
     }
 
-    /// Where a file is to go; nothing where it is there already, or where it cannot go.
+    /// The servers to which an extent should move; `None` if it is already there or cannot move.
     pub(super) fn goal(&mut self, scene: &ClusterView, extent: &Extent) -> Option<Vec<ServerId>> {
         let current: Vec<ServerId> = extent.replicas.iter().map(|replica| replica.server_id).collect();
         let primary = *current.first()?;
@@ -131,7 +132,7 @@ impl Loads {
         let receivers = self.members.iter().filter(|(_, load)| !load.is_full);
         let lightest = receivers.min_by_key(|(id, load)| (load.with(0), **id));
         let target = match lightest {
-            // Otherwise the two would only change places.
+            // The move must reduce the imbalance, not just swap the two servers' loads.
             Some((id, load)) if own.primaries > own.share && load.with(1) < own.with(0) => *id,
             _ if own.is_full => return None,
             _ => primary,

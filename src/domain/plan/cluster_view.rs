@@ -9,29 +9,28 @@ use crate::rows::{Extent, Server, ServerState};
 use crate::tables::{self, MAX_COPIES};
 use crate::{ClusterTime, Fault, ReadStore, Replica, ServerId};
 
-/// For how long the copies on a server that is down are waited for before others are made. An announced restart has a time
-/// of its own.
+/// How long to wait for a server that is down before replacing its copies. An announced restart has its own deadline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct GracePeriods {
-    /// Where one other copy counts.
+    /// The grace period for extents with only one other valid copy.
     pub lone_ms: u64,
-    /// Where more do.
+    /// The grace period for extents with at least two other valid copies.
     pub out_ms: u64,
 }
 
-/// What is made of the copies on a server that is down.
+/// How the copies on a server that is down are treated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Absence {
-    /// All are waited for.
+    /// No copy is replaced yet.
     Short,
-    /// Those are waited for beside which two others count.
+    /// Copies are replaced unless their extent has two other valid copies.
     Long,
-    /// None is: they are made elsewhere.
+    /// All copies are replaced.
     Out,
 }
 
 impl GracePeriods {
-    /// For a server that is down.
+    /// The phase of a server that is down.
     pub fn absence(&self, server: &Server, now: ClusterTime) -> Absence {
         let is_long = self.out_ms > 0 && server.awaited_until.is_none() && !server.leaving;
         if now < self.short_until(server) {
@@ -43,18 +42,19 @@ impl GracePeriods {
         }
     }
 
-    /// Whether one that is up has still time to vouch for what it held when its machine went down. After that its copies are
-    /// verified one by one.
+    /// Whether a server that is up again after an unclean shutdown still has time to confirm its copies. After that
+    /// they are verified one by one.
     pub fn lets_vouch(&self, server: &Server, now: ClusterTime) -> bool {
         server.state == ServerState::Up && server.doubt.is_some_and(|doubt| now < doubt.since.plus_ms(self.out_ms))
     }
 
-    /// Until when all copies on a server that is down are waited for.
+    /// The time until which no copy on a server that is down is replaced.
     pub fn short_until(&self, server: &Server) -> ClusterTime {
         let patience_ms = self.lone_ms.min(self.out_ms);
         match server.awaited_until {
             Some(until) => until,
-            // It was to go anyway, or nobody waits; and a clock may be a little behind the log.
+            // The server was leaving, or there is no grace period. Use zero, because a clock may be slightly behind the
+            // log.
             None if server.leaving || patience_ms == 0 => ClusterTime(0),
             None => server.changed_at.plus_ms(patience_ms),
         }
@@ -65,40 +65,39 @@ impl GracePeriods {
 #[derive(Clone, Debug)]
 pub struct ClusterView {
     pub servers: BTreeMap<ServerId, Server>,
-    /// As copies go round it.
+    /// The ring in placement order.
     pub ring: Vec<ServerId>,
     /// How many copies a file should have.
     pub copies: usize,
     /// The number of machines that must hold a new extent: the effective `min_copies`.
     pub required_machines: usize,
-    /// Servers that do not answer.
+    /// Servers that do not respond.
     pub suspect: BTreeSet<ServerId>,
-    /// What they are to have equal parts of.
     level_by: LevelBy,
-    /// See [`LevelBy::weight`].
+    /// See [`BalanceMetric::weight`].
     usable: BTreeMap<ServerId, u64>,
-    /// Servers of which something is waited for.
+    /// Servers that are within a grace period.
     awaited: BTreeMap<ServerId, Absence>,
     pub(super) model: Arc<RedundancyModel>,
 }
 
-/// What a replica is worth.
+/// The state of a replica for repair planning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplicaState {
-    /// It counts, on a server that stays.
+    /// Valid, on a server that is up.
     Fit,
-    /// It counts, on a server that is being emptied.
+    /// Valid, on a server that is draining.
     Leaving,
-    /// Its server is there, but the replica is of an older epoch, or was reported: it may be good.
+    /// On a running server, but from an older epoch or reported as damaged. It may still be intact.
     Doubtful,
-    /// Its server is down, and expected back with it, or is about to vouch for it: no other one is made.
+    /// On a server that is expected to return or to confirm it, so it is not replaced.
     Awaited,
     /// Its server is down.
     Gone,
 }
 
 impl ClusterView {
-    /// As it is where nobody waits for a server that is down. `suspect` is asked which of them do not answer.
+    /// Reads the view without any grace periods. `suspect` selects the servers that do not respond.
     ///
     /// # Errors
     /// When the storage fails.
@@ -124,7 +123,7 @@ impl ClusterView {
         })
     }
 
-    /// The same where servers are waited for that are down, or that do not vouch yet for what they hold.
+    /// Applies grace periods to servers that are down or have not yet confirmed their copies.
     #[must_use]
     pub fn waiting(mut self, patience: GracePeriods, now: ClusterTime) -> Self {
         let down = self.servers.values().filter(|server| server.state == ServerState::Down);
@@ -135,7 +134,7 @@ impl ClusterView {
         self
     }
 
-    /// The same where servers are to have equal parts of something else.
+    /// Sets the measure by which servers are balanced.
     #[must_use]
     pub(super) fn levelled(self, level_by: LevelBy, usable: BTreeMap<ServerId, u64>) -> Self {
         Self { level_by, usable, ..self }
@@ -146,12 +145,12 @@ impl ClusterView {
         self.level_by.weight(server, &self.usable)
     }
 
-    /// Whether all copies on a server are waited for, so that none of them needs a look.
+    /// Whether a grace period covers all copies on a server, so that they need not be scanned.
     pub(super) fn waits_for(&self, id: ServerId) -> bool {
         self.awaited.get(&id) == Some(&Absence::Short)
     }
 
-    /// How many of an extent's copies count.
+    /// The number of an extent's copies that count towards redundancy.
     pub(super) fn counted(&self, extent: &Extent) -> usize {
         self.model.holders(&extent.replicas).count()
     }
@@ -161,7 +160,7 @@ impl ClusterView {
         &self.model
     }
 
-    /// `counted` copies of the extent count.
+    /// The state of one replica of an extent that has `valid_copies` valid copies.
     pub(super) fn state_of(&self, replica: &Replica, counted: usize) -> ReplicaState {
         match self.servers.get(&replica.server_id) {
             None => ReplicaState::Gone,
@@ -193,7 +192,7 @@ impl ClusterView {
         self.servers.get(&id).is_some_and(|server| server.state == ServerState::Up)
     }
 
-    /// Whether an extent has fewer copies than can be had, and none is waited for in their place.
+    /// Whether an extent has fewer valid or awaited copies than the policy and the eligible servers allow.
     pub fn is_short(&self, extent: &Extent) -> bool {
         let counted = self.counted(extent);
         let is_awaited = |replica: &&Replica| self.state_of(replica, counted) == ReplicaState::Awaited;
@@ -201,7 +200,7 @@ impl ClusterView {
         counted + extent.replicas.iter().filter(is_awaited).count() < self.copies.min(able)
     }
 
-    /// Whether a copy can be replaced there by a good one.
+    /// Whether a bad copy on this server can be replaced in place.
     pub fn can_replace(&self, id: ServerId) -> bool {
         self.is_up(id) && self.answers(id)
     }
@@ -210,7 +209,7 @@ impl ClusterView {
         !self.suspect.contains(&id)
     }
 
-    /// Whether a copy of so many bytes can be made there.
+    /// Whether the server accepts a new copy of `size` bytes.
     pub(super) fn takes(&self, id: ServerId, size: u64) -> bool {
         self.servers.get(&id).is_some_and(|server| {
             let room = server.capacity == 0 || server.bytes.saturating_add(size) <= server.capacity;
@@ -218,7 +217,8 @@ impl ClusterView {
         })
     }
 
-    /// Whether some member of the ring that holds no copy takes any. Whether it has room for this one may change by the hour.
+    /// Whether some eligible ring member holds no copy of the extent. Free space is ignored, because it can change at
+    /// any time.
     pub(super) fn has_place(&self, extent: &Extent) -> bool {
         let holds = |id: ServerId| extent.replicas.iter().any(|replica| replica.server_id == id);
         let takes = |id: &ServerId| self.servers.get(id).is_some_and(Server::is_eligible);
@@ -229,12 +229,12 @@ impl ClusterView {
         self.servers.get(&id).map(Location::of).unwrap_or_default()
     }
 
-    /// On how many machines some servers are.
+    /// The number of distinct machines of these servers.
     pub fn machines(&self, servers: &[ServerId]) -> usize {
         self.model.margin_on(servers).machines
     }
 
-    /// Some servers, first those in zones and on machines that none of `holders` is in. See [`spread`].
+    /// Orders `servers` so that those in zones and on machines without a holder come first. See [`spread`].
     pub(super) fn apart(&self, servers: &[ServerId], holders: &[ServerId]) -> Vec<ServerId> {
         let located = servers.iter().map(|id| (*id, self.location(*id)));
         spread(located, holders.iter().map(|id| self.location(*id)), usize::MAX)
@@ -251,7 +251,7 @@ impl ClusterView {
         Some(self.apart(&free(), &kept).into_iter().fold(kept.clone(), step)).filter(|goal| *goal != kept)
     }
 
-    /// The ring's members that come after `id`, which need not be one itself, in the ring's order, itself last.
+    /// The ring's members in order, starting after `id`. If `id` is a member, it comes last.
     pub(super) fn after(&self, id: ServerId) -> impl Iterator<Item = ServerId> + '_ {
         let at = |wanted: ServerId| self.ring.iter().position(|member| *member == wanted);
         let next = || self.ring.iter().filter(|member| **member > id).min().and_then(|next| at(*next));

@@ -1,21 +1,21 @@
-//! What has run out, and when the next lock does.
+//! Plans `Expire` commands, and finds the next lock expiry.
 //!
-//! Apart from the rest of the plan, because somebody waits for a lock's end: it comes within a second of the lock's time,
-//! whatever repairs are under way and however many other endings are due. `Expire` takes the locks first.
+//! This is separate from the rest of the plan because clients wait for locks to expire. A lock ends within a second of
+//! its deadline, regardless of repairs and other due expiries. `Expire` handles locks first.
 
 use crate::command::{Expire, MAX_ENDINGS};
 use crate::tables::{self, Class};
 use crate::{ClusterTime, Fault, ReadStore};
 
-/// Endings of one command while no more are due. Eyeballed: a few milliseconds of one core, and half of the most.
+/// Items per command when there is no backlog: half of the maximum, and roughly a few milliseconds of CPU time.
 const BATCH: u32 = MAX_ENDINGS / 2;
 
-/// What the leader should do about endings.
+/// The leader's next expiry work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Expiries {
-    /// What ends the first of what is due. With a backlog it is as large as one command may be, and more are due after it.
+    /// The command for the first batch of due items. With a backlog it has the maximum size, and more may follow.
     pub due: Option<Expire>,
-    /// When the next lock ends that is not due yet. One that is taken later ends a second later at the least.
+    /// The next lock expiry that is not due yet. A lock that is acquired later lasts at least a second.
     pub next_lock: Option<ClusterTime>,
 }
 
@@ -46,10 +46,11 @@ mod tests {
 
     const LOCKED: FileId = FileId(7);
     const LOCK_ENDS: ClusterTime = ClusterTime(1_000_000);
-    /// Rows that one command touches at most: a thousand, the clock, and the marks.
+    /// Maximum rows per command: a thousand, the clock, and the cursors.
     const MAX_ROWS: usize = 1_010;
 
-    /// With a lock that ends at `LOCK_ENDS`, and so many remembered operations that end one after the other before it.
+    /// A store with a lock that expires at `LOCK_ENDS`, and `operations` idempotency records that expire at intervals
+    /// before that.
     fn store(operations: u64) -> MemoryStore {
         let mut store = MemoryStore::new();
         let (cluster_id, name) = (ClusterId(1), "endings".to_owned());
@@ -81,7 +82,7 @@ mod tests {
         store
     }
 
-    /// Applies a command, and says how many rows it touched.
+    /// Applies a command, and also returns the number of rows that it touched.
     fn run(store: &mut MemoryStore, now: ClusterTime, command: Command) -> (Outcome, usize) {
         let stamped = Stamped { at: now, wall: WallTime(0), proposal: Proposal::new(command) };
         let mut overlay = Overlay::new(store);
@@ -106,7 +107,7 @@ mod tests {
         endings(store, now).expect("no fault in memory")
     }
 
-    /// The promise of `directory::endings`, in commands: the first one after its time ends the lock.
+    /// The leader's expiry job relies on the first command after a lock's deadline ending that lock.
     #[test]
     fn a_lock_ends_with_the_first_command_after_its_time_whatever_else_is_due() {
         let mut store = store(1_000_000);
@@ -140,7 +141,7 @@ mod tests {
         assert_eq!(look(&store, ClusterTime(u64::MAX)), Expiries::default());
     }
 
-    /// Each class has its own mark: what one was worked off to hides nothing of another.
+    /// Advancing the cursor of one class must not skip items of another.
     #[test]
     fn what_ends_earlier_in_another_class_is_still_found() {
         let mut store = store(0);

@@ -1,8 +1,8 @@
-//! Copies whose bytes may go now, server by server: each deletes in its own time, and the slowest holds up no other.
+//! Plans the erasure of garbage per server, so that a slow server does not block the others.
 //!
-//! They are listed by their blobs, since that is how they are looked for, and not by when they are due. So a pass over those of a
-//! server notes when the next of them is, and there is none before that; and they are due together with others, so that each is
-//! looked at a few times and not in every round.
+//! Garbage rows are keyed by blob for lookups, not by due time. A pass over a server's rows therefore records the next
+//! due time, and no new pass starts before it. Passes also keep a minimum interval, so that each row is read a few
+//! times and not in every round.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,33 +12,32 @@ use crate::rows::Server;
 use crate::tables::{self, keys};
 use crate::{ClusterTime, Command, Fault, ReadStore, ServerId, backup_retention, command, safe_mode};
 
-/// Rows that one call looks at, of all servers together.
+/// Rows read per call, across all servers.
 const ROWS: usize = 4_000;
-/// Each server gets as many of them at the least.
 const LEAST: usize = 16;
-/// The most servers of one round. Those that were removed while they held garbage count as well.
+/// Maximum servers per round, including removed servers that still have garbage rows.
 const MAX_SERVERS: usize = 2_000;
 
-/// A copy may stay for longer by this part of the time for which all do.
+/// Passes are at least the linger period divided by this number apart, so an erasure can be that much late.
 const PATIENCE: u64 = 4;
 
-/// How far the listed copies of each server were looked at.
+/// The progress of the garbage scan on each server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct GarbagePosition {
-    /// Which servers have any was looked up in this round.
+    /// Whether this round has already looked up which servers have garbage.
     listed: bool,
     servers: BTreeMap<ServerId, Pass>,
-    /// When it is worth while to look at a server's again.
+    /// The earliest useful time for each server's next pass.
     resting: BTreeMap<ServerId, ClusterTime>,
 }
 
-/// A look at all listed copies of one server.
+/// One scan of a server's garbage rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Pass {
     at: ScanPosition<Vec<u8>>,
-    /// What is listed later is not due before those that were seen.
+    /// Garbage that is added after this time is not due before the rows that the pass has seen.
     begun: ClusterTime,
-    /// When the first of those is due that were not.
+    /// The earliest due time among the rows seen so far.
     next_due: Option<ClusterTime>,
 }
 
@@ -47,7 +46,7 @@ impl Pass {
         Self { at: ScanPosition::Start, begun: now, next_due: None }
     }
 
-    /// When another one is worth while.
+    /// The earliest useful time for the next pass.
     fn again(&self, linger_ms: u64) -> ClusterTime {
         let next = self.next_due.unwrap_or_else(|| self.begun.plus_ms(linger_ms));
         next.max(self.begun.plus_ms(linger_ms / PATIENCE))
@@ -60,7 +59,7 @@ impl GarbagePosition {
         Self { listed: false, ..self }
     }
 
-    /// Whether there is more to look at that no server's deletions are in the way of.
+    /// Whether rows remain to be scanned on a server that has no erasure in flight.
     pub(super) fn is_open(&self, erasing: &BTreeSet<ServerId>) -> bool {
         !self.listed || self.servers.iter().any(|(id, pass)| pass.at != ScanPosition::End && !erasing.contains(id))
     }
@@ -80,7 +79,7 @@ impl Planner<'_> {
         let linger_ms = policy.garbage_linger_ms;
         let evidence = safe_mode::evidence(self.store)?;
         if !std::mem::replace(&mut position.listed, true) {
-            // The time for which all stay may be shorter by now.
+            // The linger period may have been shortened since.
             position
                 .resting
                 .retain(|id, until| *until > now && *until <= now.plus_ms(linger_ms) && !pressed.contains(id));
@@ -112,10 +111,11 @@ impl Planner<'_> {
                 } else {
                     row.since.plus_ms(linger_ms).max(backup_retention::retained_until(self.store, row)?)
                 };
-                // One refused upload presses every server, which is not reason enough to end a quarantine.
+                // One refused upload marks every server as low on space, which is not reason enough to end a
+                // quarantine.
                 let needs_space = pressed.contains(id) && (is_full || !is_orphan);
                 if due_at <= now || (row.since < self.observed.unread_before && needs_space) {
-                    // It may turn out not to be deleted.
+                    // The erasure may fail, so the row must be checked again.
                     pass.next_due = Some(now);
                     if is_reachable && let Some((at, _)) = judge.needed_by(self.store, *copy)? {
                         needed.insert(at);
@@ -142,12 +142,12 @@ impl Planner<'_> {
                 Some(_) if is_reachable => {
                     self.plan.tasks.push(Task::Erase(due));
                 }
-                // Its bytes wait for its return.
+                // The server is unreachable, so the erasure waits for its return.
                 Some(_) => {
                     pass.at = ScanPosition::End;
                     position.resting.remove(id);
                 }
-                // Its bytes went with it.
+                // The server was removed, so there is nothing to erase.
                 None => self.plan.tasks.push(Task::Propose(Command::Deleted(command::Deleted { copies: due }))),
             }
         }
@@ -161,7 +161,7 @@ impl Planner<'_> {
     }
 }
 
-/// The servers that have listed copies, known or not.
+/// The servers that have garbage rows, including removed servers.
 fn with_garbage(store: &dyn ReadStore) -> Result<Vec<ServerId>, Fault> {
     let mut found = Vec::new();
     let mut from = Vec::new();

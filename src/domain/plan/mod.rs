@@ -1,20 +1,21 @@
 //! The planner: derives the leader's next tasks from the state. It only reads. Each task ends in a command, which `apply`
 //! validates against the state at that time.
 //!
-//! What is owed is derived, not listed: the counters of the servers say how many records name a server that is down,
-//! drains, or came back in a new epoch, and a scan of that server's `placements` finds them. So the death of a server
-//! with a million files writes one row, a leader that falls takes no list with it, and nothing can be taken off a list
-//! too early. Only what no counter tells stands in `repairs` and `sweeps`.
+//! Pending work is derived, not queued. A server's counters show how many extents reference it while it is down,
+//! draining or in a new epoch, and a scan of its `placements` finds them. So the failure of a server with a million
+//! files writes one row, a leader change loses no queue, and nothing can be dequeued too early. `repairs` and `sweeps`
+//! hold only work that no counter reveals.
 //!
-//! What ends by itself (locks, sessions, remembered operations) is `endings`' alone: it waits for nothing here.
+//! The expiry of locks, sessions and idempotency records is planned separately by `plan_expiry`, and never waits for
+//! this work.
 //!
-//! The job goes in rounds. A round passes once through everything, in windows of bounded size. Where files have three copies
-//! or more, or some servers drain while others are lost, it first passes through all that has one copy left or none, and then
-//! through the rest; within a window the fewest counted copies come first, and then the smallest. What cannot be mended at the
-//! moment is passed by, and met again in the next round.
+//! Work proceeds in rounds. A round scans everything once, in windows of bounded size. If files have three or more
+//! copies, or some servers drain while others are lost, it first handles extents with at most one copy, and then the
+//! rest. Within a window, extents are ordered by valid copies and then by size. An extent that cannot be repaired now
+//! is skipped until the next round.
 //!
-//! A server that is down is not given up: for a while (`GracePeriods`) its copies are waited for. What it is to be is judged from
-//! the moment of its death, which the log has, so that no leader begins to count anew.
+//! Copies on a server that is down are replaced only after a grace period (`GracePeriods`). It runs from the failure
+//! time in the log, so a new leader does not restart it.
 
 mod balance;
 mod cluster_view;
@@ -40,67 +41,67 @@ use garbage::GarbagePosition;
 use repair::needs;
 use ringmaster_types::simulation::tuned;
 
-/// How many rows one `Reap` works off: some forty files with two copies. Whoever reads meanwhile waits for it to be applied, and
-/// with a thousand rows one in a hundred took seven times as long as in peace; with half as many as this, the way through the
-/// log takes most of the time.
+/// Rows per `Reap`: about forty files with two copies. Reads wait while it is applied: at 1,000 rows, their
+/// 99th-percentile latency was seven times that of an idle cluster. At half of this value, the log's overhead
+/// dominates.
 const BATCH_ROWS: u32 = 300;
-/// How many rows one `HandOver` works off. Eyeballed, too: seldom, and a user waits for it.
+/// Rows per `HandOver`, a rough estimate. It is larger because removals are rare and a user waits for them.
 const HANDED_OVER: u32 = 800;
-/// A walk, most of whose files need nothing, looks at this many pages.
+/// Pages that a sweep reads per call, since most extents need no work.
 const WALK_PAGES: usize = 16;
 
-/// The most rows of one source that one call looks at. The resulting work fits into one command.
+/// Maximum rows read per source and call. The resulting work fits into one command.
 fn page_rows() -> usize {
     tuned_count("planner page", MAX_COPIES_LISTED, 2..=24)
 }
 
-/// What only the leader knows: it is in no table.
+/// Inputs of the planner that only the leader knows and no table stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observed {
-    /// Cluster time by the leader's own monotonic clock: it has watched it go by itself.
+    /// Cluster time as measured by the leader's own monotonic clock.
     pub now: ClusterTime,
-    /// Servers that do not answer the leader. Nothing is planned onto them.
+    /// Servers that do not respond to the leader. They are never chosen as targets.
     pub suspect: BTreeSet<ServerId>,
-    /// For how long one that is down is waited for.
+    /// How long to wait for a server that is down.
     pub patience: GracePeriods,
-    /// What servers are to have equal parts of.
+    /// The measure by which servers are balanced.
     pub level_by: LevelBy,
-    /// See [`LevelBy::weight`].
+    /// See [`BalanceMetric::weight`].
     pub usable: BTreeMap<ServerId, u64>,
-    /// Servers whose room is wanted: of what is listed for deletion there, they lose at once what was listed before
-    /// `unread_before`.
+    /// Servers that need free space. Their garbage from before `unread_before` is erased at once.
     pub pressed: BTreeSet<ServerId>,
-    /// No read that runs needs what was listed before.
+    /// No running read needs garbage from before this time.
     pub unread_before: ClusterTime,
-    /// How far this round has come.
+    /// The progress of the current round.
     pub round: RoundPosition,
-    /// How many more files can be taken on.
+    /// The number of further extents that the scheduler can accept.
     pub room: usize,
-    /// Walks of which a window is in the works: its files have to be done before the walk goes on.
+    /// Sweeps with a window in flight, which must finish before the sweep continues.
     pub walking: BTreeSet<SweepKind>,
-    /// Servers that are deleting what was found there before.
+    /// Servers with an erasure in flight.
     pub erasing: BTreeSet<ServerId>,
 }
 
-/// How far a round has come. A fresh one begins at the front of everything.
+/// The progress of a planning round. The default is the start of every scan.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoundPosition {
     repairs: ScanPosition<Vec<u8>>,
-    /// It has been through all that has one copy left or none.
+    /// The pass over extents with at most one copy is complete.
     past_lone: bool,
     servers: BTreeMap<ServerId, ScanPosition<BlobId>>,
     garbage: GarbagePosition,
 }
 
 impl RoundPosition {
-    /// The beginning of the next round. Deletions go on from where they are: with millions of them there would be no end else.
+    /// The start of the next round. Garbage scans keep their position, or a backlog of millions would never be
+    /// finished.
     #[must_use]
     pub fn next(self) -> Self {
         Self { garbage: self.garbage.next(), ..Self::default() }
     }
 
-    /// Goes through the list of repairs once more, in the same round; whether it had been through: else it goes on, and is not
-    /// sure to meet what was listed meanwhile.
+    /// Restarts the scan of the repair list within this round if it has finished, and returns whether it had. An
+    /// unfinished scan continues, and may miss repairs that were queued meanwhile.
     pub fn list_again(&mut self) -> bool {
         let is_through = self.repairs == ScanPosition::End;
         if is_through {
@@ -114,7 +115,7 @@ impl RoundPosition {
 enum ScanPosition<K> {
     #[default]
     Start,
-    /// Everything up to this key was looked at.
+    /// All keys up to and including this one have been scanned.
     After(K),
     End,
 }
@@ -128,7 +129,7 @@ impl<K> ScanPosition<K> {
         }
     }
 
-    /// Where the scan stands after a page of at most `limit` rows that ended with `last`.
+    /// The position after a page of at most `limit` rows that ended with `last`.
     fn passed(count: usize, limit: usize, last: Option<K>) -> Self {
         match last {
             Some(last) if count == limit => Self::After(last),
@@ -137,31 +138,31 @@ impl<K> ScanPosition<K> {
     }
 }
 
-/// An extent that lacks something, or has something too much.
+/// An extent whose copies must be repaired, moved or reduced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OwedExtent {
     pub at: ExtentAt,
-    /// How many of its copies count.
+    /// The number of its valid copies.
     pub counted: usize,
     /// In bytes.
     pub size: u64,
-    /// Where it is to be, the primary first; nothing where it is to stay as near as possible to where it is.
+    /// The target servers, primary first. `None` keeps the placement as close to the current one as possible.
     pub goal: Option<Vec<ServerId>>,
 }
 
-/// A part of a walk over all files.
+/// One batch of a sweep over all extents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Window {
     pub kind: SweepKind,
     pub since: ClusterTime,
     pub through: Option<ExtentAt>,
-    /// It is the last one.
+    /// Whether this is the last window of the pass.
     pub done: bool,
-    /// Some file in it cannot be given what it should have.
+    /// Whether some extent in the window cannot get the copies that it should have.
     pub short: bool,
     pub extents: Vec<OwedExtent>,
-    /// Those that nothing can be done for at the moment, though there are servers enough, or that are on the list of
-    /// repairs and need none any more: `AdvanceSweep` sees to it that the list is right.
+    /// Extents that cannot be repaired now although there are enough servers, or that are queued but need no repair.
+    /// `AdvanceSweep` corrects their entries in the repair list.
     pub owed: Vec<ExtentAt>,
 }
 
@@ -169,21 +170,21 @@ pub struct Window {
 #[allow(clippy::large_enum_variant, reason = "a plan has a few hundred of them at most")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
-    /// Proposing this command is all there is to do.
+    /// Propose this command.
     Propose(Command),
     Mend(OwedExtent),
-    /// The files of the window, and then `AdvanceSweep`.
+    /// Repair the window's extents, and then propose `AdvanceSweep`.
     Walk(Window),
-    /// Delete the bytes of these copies, which are on one server, and then `Deleted`.
+    /// Erase these copies, which are on one server, and then propose `Deleted`.
     Erase(Vec<CopyAt>),
 }
 
-/// What is due now, the most urgent first, and how far the round has come with it.
+/// The tasks that are due, most urgent first, and the round's new position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     pub tasks: Vec<Task>,
     pub round: RoundPosition,
-    /// The round has more to look at.
+    /// The round has more to scan.
     pub more: bool,
 }
 
@@ -213,8 +214,8 @@ pub fn plan(store: &dyn ReadStore, observed: &Observed) -> Result<Plan, Fault> {
     Ok(planner.plan)
 }
 
-/// What holds up repairs, drains and levelling out, in words with what to do; nothing where enough file servers take files.
-/// `refusals` are the servers whose disks take no writes, with the reason, which no table has.
+/// A message that explains what blocks repairs, drains and rebalancing, and what to do; `None` if enough file servers
+/// accept files. `refusals` lists the servers whose disks reject writes, with the reason, which no table stores.
 ///
 /// # Errors
 /// When the storage fails.
@@ -227,7 +228,7 @@ struct Planner<'a> {
     observed: &'a Observed,
     scene: ClusterView,
     room: usize,
-    /// What this call has planned already.
+    /// The extents that this call has already planned.
     planned: BTreeSet<ExtentAt>,
     plan: Plan,
 }
@@ -254,7 +255,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// What stands in `repairs`, by its keys the fewest copies first.
+    /// Plans the extents in the repair list, whose keys sort those with the fewest copies first.
     fn repairs(&mut self) -> Result<(), Fault> {
         let Some(after) = self.plan.round.repairs.after() else { return Ok(()) };
         let from = after.map(|key| keys::after(key)).unwrap_or_default();
@@ -271,14 +272,14 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// The records that name servers that are down, that drain, or that came back in a new epoch. Not yet those of servers that
-    /// are waited for; where another copy is lost meanwhile, that one's server leads to the file.
+    /// Plans the extents on servers that are down, draining or in a new epoch. Servers within their grace period are
+    /// skipped; if another copy is lost meanwhile, the extent is found through that copy's server.
     fn unsound_servers(&mut self) -> Result<(), Fault> {
         let unsound = self.scene.servers.values().filter(|server| server.is_unsound());
         let unsound: Vec<ServerId> =
             unsound.map(|server| server.server_id).filter(|id| !self.scene.waits_for(*id)).collect();
         self.plan.round.servers.retain(|id, _| unsound.contains(id));
-        // What is only moved counts where it is, and must not take the places of what is in danger.
+        // Copies on draining servers are still valid, so moving them must not crowd out endangered extents.
         let moved = unsound.iter().filter(|id| self.scene.servers[id].state == ServerState::Draining).count();
         let lone_first = self.scene.copies > 2 || (1..unsound.len()).contains(&moved);
         let lone_alone = lone_first && !self.plan.round.past_lone;
@@ -289,7 +290,7 @@ impl Planner<'_> {
             let mark = self.plan.round.servers.entry(*id).or_default();
             let Some(after) = mark.after() else { continue };
             let after = after.copied();
-            // Each gets its share, so that a server with a million files does not keep the others waiting.
+            // Each server gets a share, so that a server with a million files does not starve the others.
             let limit = (self.room / left).max(1).min(self.room).min(page_rows());
             left -= 1;
             if limit == 0 {
@@ -352,7 +353,7 @@ impl Planner<'_> {
         let mut window = Window { kind, since, through, done: false, short: false, extents, owed };
         let mut loads = balance::Loads::new(&self.scene);
         for _ in 0..tuned_count("pages of a sweep", WALK_PAGES, 1..=4) {
-            // All that is found may have to be owed, in one command.
+            // Every extent found may have to be queued for repair by one command.
             let found = window.extents.len() + window.owed.len();
             let limit = (page_rows() - found).min(self.room - window.extents.len());
             if window.done || limit == 0 {
@@ -366,7 +367,7 @@ impl Planner<'_> {
             }
         }
         if kind == SweepKind::Balance && window.done {
-            // Another walk would come to no more.
+            // Another pass would not improve the balance.
             window.short |= loads.are_uneven(tables::policy(self.store)?.rebalance_percent);
         }
         window.extents.sort_by_key(|owed| (owed.counted, owed.size));
@@ -376,7 +377,7 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// What a walk finds at one extent.
+    /// Adds an extent to a sweep's window if it needs work.
     fn pass(
         &self,
         at: ExtentAt,
@@ -398,7 +399,7 @@ impl Planner<'_> {
             None if !copying => window.short = true,
             None => {
                 let lacks = self.scene.fit(extent) < self.scene.copies;
-                // Where some server could take a copy, what hinders it will pass; and no server's coming would tell of it.
+                // If some server could take a copy, the obstacle is temporary, and no server event will signal its end.
                 let passing = lacks && self.scene.has_place(extent);
                 window.short |= lacks;
                 // A surplus copy cannot be dropped while a holder is suspect.

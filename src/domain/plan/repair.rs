@@ -1,6 +1,6 @@
-//! What one extent needs: which copies to verify, which to make, and what its record is to say then.
+//! Plans the repair of one extent: which copies to verify, which to create, and the resulting replica list.
 //!
-//! The same judgement serves repairs, drains, walks and rebalancing. They differ only in how they find it.
+//! Repairs, drains, sweeps and rebalancing share this logic. They differ only in how they find the extent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,13 +12,12 @@ use crate::tables::{self, MAX_COPIES};
 use crate::terms::{NewHome, Receipt, Slot};
 use crate::{BlobId, CopyId, ExtentAt, Fault, ReadStore, Replica, ServerId, Sha256};
 
-/// Copies of one blob on one server that were listed and whose rows are still there; more are not looked at. One disk has
-/// one of them at the most.
+/// Maximum garbage rows read per blob and server. At most one of those copies is on the disk.
 const LISTED: usize = 16;
-/// More places than copies are named, for servers that turn out not to take one.
+/// Extra targets, in case some servers refuse the copy.
 const SPARE_TARGETS: usize = 2;
 
-/// What is to be done for one extent, as its record was when this was made.
+/// The repair plan for one extent, based on its record at planning time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExtentRepair {
     pub at: ExtentAt,
@@ -26,30 +25,30 @@ pub struct ExtentRepair {
     pub placement_rev: u64,
     pub size: u64,
     pub sha256: Sha256,
-    /// How many copies count now.
+    /// The current number of valid copies.
     pub counted: usize,
-    /// Copies that may be good, though they do not count: to be verified where they are.
+    /// Copies that do not count but may be intact. They are verified in place.
     pub verify: Vec<(ServerId, CopyId)>,
-    /// Who may have the bytes, the surest first.
+    /// Servers that may have the data, most reliable first.
     pub sources: Vec<ServerId>,
-    /// Where copies can go, the best first.
+    /// Servers that can take a copy, best first.
     pub targets: Vec<ServerId>,
-    /// How many copies have to be made if all that is verified turns out good.
+    /// The number of copies to create if all copies in `verify` are intact.
     pub missing: usize,
-    /// Copies that are to be deleted from servers named above. They are never taken for the blob's, and give way to a new
-    /// one: it has an id of its own, so that a deletion that comes late does not hit it.
+    /// Garbage copies on the servers in `targets` and `verify`. They are never adopted, but replaced by a copy with a
+    /// new id, which a delayed erasure cannot hit.
     listed: BTreeMap<ServerId, Vec<CopyId>>,
     /// Servers with a released copy that is not erased yet and that the extent needs.
     released: Vec<ServerId>,
     model: Arc<RedundancyModel>,
-    /// Servers of the record that are being emptied.
+    /// Servers in the replica list that are not up, such as draining ones.
     leaving: Vec<ServerId>,
     copies: usize,
     replicas: Vec<(Replica, ReplicaState)>,
     goal: Option<Vec<ServerId>>,
 }
 
-/// What an extent needs; nothing where it lacks nothing, or nothing can be done for it now.
+/// Plans the repair of an extent; `None` if it needs no repair or none is possible now.
 ///
 /// # Errors
 /// When the storage fails.
@@ -65,7 +64,7 @@ pub fn mend(
     Ok(Some(mend))
 }
 
-/// As [`mend`], without the scans for [`ExtentRepair::listed_at`]: enough to choose extents by.
+/// Like [`repair_plan`], but without the scans for [`ExtentRepair::listed_at`]. This is enough to select extents.
 pub(super) fn needs(
     store: &dyn ReadStore,
     view: &ClusterView,
@@ -131,13 +130,13 @@ fn plan_extent(
         mend.goal = scene.spread_goal(&fit_ids, || mend.places(scene, scene.after(anchor)));
     }
     let goal = mend.goal.clone();
-    // Nothing is dropped in favour of a copy whose server does not answer: it may be about to be declared down.
+    // No copy is dropped in favour of a copy on an unresponsive server, which may soon be declared down.
     let in_doubt = with(ReplicaState::Fit).any(|(replica, _)| !scene.answers(replica.server_id));
     if in_doubt && (goal.is_some() || fit >= scene.copies || with(ReplicaState::Leaving).next().is_some()) {
         return None;
     }
     if let Some(goal) = goal {
-        // What is in danger is not moved about.
+        // An under-replicated extent is not moved.
         if fit < scene.copies || !mend.may_keep_only(&goal) {
             return None;
         }
@@ -148,7 +147,7 @@ fn plan_extent(
     }
     if fit < scene.copies {
         let there = |replica: &Replica| scene.is_up(replica.server_id) && scene.answers(replica.server_id);
-        // A copy on a server that is being emptied is looked at only where no other is left.
+        // A copy on a draining server is verified only if no valid copy is left.
         let last_hope = counted == 0;
         mend.verify = with(ReplicaState::Doubtful)
             .map(|(replica, _)| replica)
@@ -171,8 +170,8 @@ fn plan_extent(
     Some(mend).filter(|mend| copying || !mend.verify.is_empty() || mend.settle(&[]).is_some())
 }
 
-/// Copies that count come first, and servers that answer before those that do not. A doubtful copy can be a source, since
-/// whoever takes its bytes compares them with the record's digest.
+/// The responsive servers to copy from, those with valid copies first. An unverified copy can be a source, because the
+/// receiver checks the data against the recorded digest.
 fn sources(scene: &ClusterView, replicas: &[(Replica, ReplicaState)]) -> Vec<ServerId> {
     let mut ranked: Vec<(u8, ServerId)> = replicas
         .iter()
@@ -193,7 +192,7 @@ fn sources(scene: &ClusterView, replicas: &[(Replica, ReplicaState)]) -> Vec<Ser
 }
 
 impl ExtentRepair {
-    /// Those of `candidates` where a copy can go: servers that are up, answer, have room, and of which the record names none.
+    /// The candidates that can take a copy: they are up, respond, have free space and hold no replica.
     ///
     /// Servers with a released copy come first. They need no free space, because the new copy replaces that one.
     fn places(&self, scene: &ClusterView, candidates: impl Iterator<Item = ServerId>) -> Vec<ServerId> {
@@ -216,8 +215,8 @@ impl ExtentRepair {
         self.model.may_replace(&recorded, servers)
     }
 
-    /// How many copies must be made if `verified` doubtful ones are good. An unreadable extent does not wait for an absent
-    /// server if a released copy can serve it.
+    /// The number of copies to create if `verified` unverified copies prove intact. An unreadable extent does not wait
+    /// for an absent server if a released copy can serve it.
     fn missing_beside(&self, verified: usize) -> usize {
         let expected = [ReplicaState::Fit, ReplicaState::Awaited];
         let expected = self.replicas.iter().filter(|(_, state)| expected.contains(state)).count();
@@ -236,20 +235,20 @@ impl ExtentRepair {
         Ok(())
     }
 
-    /// The copies on a server that are to be deleted, and give way to a new one.
+    /// The garbage copies on a server, which a new copy may replace.
     pub fn listed_at(&self, id: ServerId) -> &[CopyId] {
         self.listed.get(&id).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether there are too few places, even if all goes well.
+    /// Whether there are too few targets, even if every transfer succeeds.
     pub(super) fn falls_short(&self) -> bool {
         self.missing > self.targets.len()
     }
 
-    /// What the record is to say, given the copies that were verified or made; nothing where that changes nothing.
+    /// The new replica list, given the receipts of verified or created copies; `None` if it is unchanged.
     ///
-    /// As long as too few copies are fit, all that the record names stays named: whatever came back could then be
-    /// verified rather than copied, and may be the last one. Once there are enough, only these stay.
+    /// While too few copies are healthy, all existing replicas stay in the list: a returning copy can then be verified
+    /// instead of recreated, and may be the last one. Once there are enough, only the healthy ones stay.
     pub fn settle(&self, made: &[Receipt]) -> Option<NewHome> {
         let receipt = |id: ServerId| made.iter().find(|receipt| receipt.server_id == id).map(|made| Slot::Made(*made));
         let slots = match &self.goal {
@@ -264,7 +263,7 @@ impl ExtentRepair {
                 });
                 let new = made.iter().filter(|made| !self.names(made.server_id)).map(|made| Slot::Made(*made));
                 let mut slots: Vec<Slot> = known.chain(new).collect();
-                // One that was verified on a server which is being emptied stays only while it is needed.
+                // A verified copy on a draining server stays only while it is needed.
                 slots.sort_by_key(|slot| self.is_leaving(server_of(slot)));
                 let good: Vec<ServerId> = slots.iter().map(server_of).collect();
                 let staying = good.iter().filter(|id| !self.is_leaving(**id)).count();
@@ -306,7 +305,7 @@ impl ExtentRepair {
         kept.map(|(replica, _)| (replica.server_id, replica.copy_id)).collect()
     }
 
-    /// Whether the extent lacks nothing where it is.
+    /// Whether the plan only relocates an extent that has enough copies.
     pub const fn is_move(&self) -> bool {
         self.goal.is_some()
     }
@@ -319,7 +318,7 @@ impl ExtentRepair {
         self.replicas.iter().any(|(replica, standing)| replica.server_id == id && *standing == wanted)
     }
 
-    /// How many copies have to be made, given what was verified.
+    /// The number of copies still to create after verification.
     pub fn still_missing(&self, scene: &ClusterView, verified: &[Receipt]) -> usize {
         if self.goal.is_some() {
             return self.missing;
@@ -327,12 +326,11 @@ impl ExtentRepair {
         self.missing_beside(verified.iter().filter(|receipt| scene.is_up(receipt.server_id)).count())
     }
 
-    /// The copy that the record names there.
+    /// The id of the recorded replica on this server.
     pub fn copy_at(&self, id: ServerId) -> Option<CopyId> {
         self.replicas.iter().find(|(replica, _)| replica.server_id == id).map(|(replica, _)| replica.copy_id)
     }
 
-    /// Whether the record names a copy there.
     fn names(&self, id: ServerId) -> bool {
         self.replicas.iter().any(|(replica, _)| replica.server_id == id)
     }

@@ -1,4 +1,4 @@
-//! What becomes of files while some file servers are away: looked at, and nothing done about it.
+//! Predicts the effect of taking some file servers offline, without changing anything.
 
 use std::collections::BTreeSet;
 
@@ -10,27 +10,27 @@ use crate::rows::Server;
 use crate::stop::{Stop, reject, settle};
 use crate::{BlobId, ReadStore, RejectionKind, ServerId, tables};
 
-/// Copies that one call looks at, each with its extent.
+/// Copies read per call, each with its extent.
 const PAGE: usize = 2_000;
-/// The most files of a page that are named.
+/// Maximum files listed per page.
 const NAMED: usize = 20;
 
-/// What a part of the copies on the servers comes to.
+/// The predicted effect on one page of the servers' copies.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AbsencePage {
-    /// Extents of which no other copy counts, and their bytes.
+    /// The number and size of the extents that have no other valid copy.
     pub unreadable: u64,
     pub unreadable_bytes: u64,
-    /// Copies that would be made on others, and their bytes.
+    /// The number and size of the copies that would be recreated on other servers.
     pub copies: u64,
     pub bytes: u64,
-    /// Some of the files that could not be read.
+    /// Some of the files that would be unreadable.
     pub files: Vec<AtRisk>,
-    /// Where the next page begins. The numbers of all pages are to be added up.
+    /// The cursor of the next page. The caller adds up the numbers of all pages.
     pub next: Option<String>,
 }
 
-/// Looks at the copies on some servers as if these were gone; each extent counts once.
+/// Evaluates the copies on the servers in `away` as if those servers were gone. Each extent counts once.
 ///
 /// # Errors
 /// When the storage fails. A server that is not known is refused.
@@ -62,7 +62,7 @@ fn look(store: &dyn ReadStore, away: &BTreeSet<ServerId>, cursor: Option<&str>) 
         for (_, placement) in &rows {
             let Some(extent) = tables::live_extent(store, placement.at)? else { continue };
             let holders = || extent.replicas.iter().map(|replica| replica.server_id);
-            // Where several of them have it, it is the first one's.
+            // An extent on several absent servers is counted at the one with the lowest id.
             if holders().filter(|holder| absent.contains(holder)).min() != Some(*id) {
                 continue;
             }

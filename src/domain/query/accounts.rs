@@ -1,4 +1,4 @@
-//! Accounts, logins and remembered operations.
+//! Accounts, sessions and idempotency records.
 
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE, Session, UsageStat};
@@ -19,24 +19,23 @@ pub struct UserStat {
     pub admin: bool,
     pub created_at: WallTime,
     pub usage: UsageStat,
-    /// The user's own bounds; nothing where the policy's hold.
+    /// The user's own quota; `None` if the policy's default applies.
     pub max_bytes: Option<u64>,
     pub max_files: Option<u64>,
     pub disabled: bool,
-    /// Who gets what it had, where it is being removed: a username.
+    /// The name of the user who receives the files, if the account is being removed.
     pub heir: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserPage {
-    /// In the order in which they signed up.
+    /// The users in order of signup.
     pub users: Vec<UserStat>,
     pub next: Option<String>,
 }
 
-/// The session of a token, while it holds. `floor` is the asking node's own reckoning of cluster time: a node that
-/// hears nothing from the others must not go on honouring what has run out, so the later of it and the applied time
-/// decides.
+/// The session of a token, if it is still valid. `local_now` is this node's estimate of cluster time. The later of it
+/// and the applied time decides, so that an isolated node stops honouring expired sessions.
 ///
 /// # Errors
 /// When the storage fails.
@@ -58,12 +57,12 @@ pub fn session(store: &dyn ReadStore, token_hash: &Sha256, floor: ClusterTime) -
     }))
 }
 
-/// The part of a token's hash that names its session: in lists, and where another node vouches for it.
+/// The prefix of a token's hash that identifies its session in listings and between nodes.
 fn mark_of(token_hash: &Sha256) -> [u8; 16] {
     std::array::from_fn(|at| token_hash.0[at])
 }
 
-/// The token's hash of a user's session that is called so, while it holds.
+/// The token hash of the user's session with this id, if it is still valid.
 ///
 /// # Errors
 /// When the storage fails.
@@ -88,7 +87,7 @@ pub struct SessionStat {
     pub token: Token,
 }
 
-/// The sessions of a user that hold, those that were used last before others.
+/// A user's valid sessions, most recently used first.
 ///
 /// # Errors
 /// When the storage fails.
@@ -104,7 +103,7 @@ pub fn sessions(store: &dyn ReadStore, user: UserId, floor: ClusterTime) -> Resu
     Ok(found)
 }
 
-/// Whether somebody may make an account by such a right now: what `apply` will say, but for the name.
+/// Whether `by` permits a signup now. This predicts the result of `apply`, except for the checks of the username.
 ///
 /// # Errors
 /// When the storage fails.
@@ -117,7 +116,7 @@ pub fn may_sign_up(store: &dyn ReadStore, by: &Admission, floor: ClusterTime) ->
     settle(admitted)
 }
 
-/// The invitations that stand, with who made each, those that end first before others.
+/// The pending invitations with their creators' names, earliest expiry first.
 ///
 /// # Errors
 /// When the storage fails.
@@ -146,7 +145,7 @@ pub fn user_by_id(store: &dyn ReadStore, user: UserId) -> Result<Option<User>, F
     tables::user(store, user)
 }
 
-/// The account that an issuer lets somebody in to.
+/// The account that is linked to an external identity.
 ///
 /// # Errors
 /// When the storage fails.
@@ -157,16 +156,16 @@ pub fn user_by_identity(store: &dyn ReadStore, identity: &Identity) -> Result<Op
     }
 }
 
-/// What the word of an issuer is for an account.
+/// The effect that an identity provider's claims would have on an account.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Heard {
     /// Whether `HeedIssuer` would change anything.
     pub is_change: bool,
-    /// The groups that the user is to be in, of those that the issuer names.
+    /// The claimed groups of which the user would be a member.
     pub groups: Vec<String>,
-    /// Names of groups that are not here.
+    /// Claimed groups that do not exist in this cluster.
     pub unknown: Vec<String>,
-    /// Groups that are here and have no room for the user, or the user for them.
+    /// Claimed groups that the user cannot join, because the group or the user is at its limit.
     pub full: Vec<String>,
 }
 
@@ -178,7 +177,7 @@ pub fn heard(store: &dyn ReadStore, user: &User, says_admin: bool, groups: &[Str
     Ok(Heard { is_change, groups: heard.holds, unknown: heard.unknown, full: heard.full })
 }
 
-/// When the session of a token was opened, in the time that the nodes agree on.
+/// When a token's session was opened, by the wall-clock time in the log.
 ///
 /// # Errors
 /// When the storage fails.
@@ -186,7 +185,7 @@ pub fn opened_at(store: &dyn ReadStore, token_hash: &Sha256) -> Result<Option<Wa
     Ok(tables::token(store, token_hash)?.map(|token| token.wall_created_at))
 }
 
-/// An operation that is still remembered, by a name that a client may come back with.
+/// The idempotency record for a client-supplied key, if it still exists.
 ///
 /// # Errors
 /// When the storage fails.
@@ -194,7 +193,7 @@ pub fn operation(store: &dyn ReadStore, user: UserId, id: &str) -> Result<Option
     tables::operation(store, user, &idempotency::name(store.scope().map(|scope| scope.key), id))
 }
 
-/// What a repeat of a remembered operation is answered, which asks for `command` and has the same fingerprint.
+/// The result for a retry of `command` whose fingerprint matches `record`.
 ///
 /// # Errors
 /// When the storage fails.
@@ -207,7 +206,7 @@ pub fn answer_again(
     idempotency::answer(store, user, done, command)
 }
 
-/// All accounts, with what each has.
+/// A page of all accounts, with their usage.
 ///
 /// # Errors
 /// When the storage fails.

@@ -1,4 +1,4 @@
-//! Everything that a user can reach.
+//! Lists all files that a user can access.
 
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
@@ -10,12 +10,12 @@ use crate::rules::{self, Describer, Reached, Receiver};
 use crate::stop::{Stop, settle};
 use crate::{Fault, FileId, FilePath, ReadStore, UserId, tables};
 
-/// Grants that one look reads, of the user and of each group.
+/// Grants read per scan, for the user and for each group.
 const LOOK: usize = 64;
 
-/// Every *file* that a user can reach: own ones in path order, then those in what was shared with the user, by the id
-/// of what was shared, with their path in the owner's tree. What was shared twice, in itself and by a directory above
-/// it, comes once, with the directory. `prefix` is a text that the paths start with.
+/// Lists every *file* that a user can access: own files in path order, then shared files by the id of the shared entry,
+/// with their paths in the owner's tree. An entry that is shared both directly and through an ancestor appears once,
+/// under the ancestor. Only paths that start with `prefix` are listed.
 ///
 /// # Errors
 /// When the storage fails.
@@ -29,8 +29,8 @@ pub fn all(
     settle(Search::run(&Budget::new(store), user, prefix, cursor, limit.clamp(1, MAX_PAGE)))
 }
 
-/// Where a search has come to. `top` is the file id of what was shared, or 0 in the user's own tree; `after` is the
-/// way from there to what was seen last, and empty before anything was.
+/// The position of a search. `top` is the id of the shared entry, or 0 in the user's own tree. `after` is the path from
+/// there to the last entry visited, and is empty at the start.
 #[derive(Clone)]
 struct Place {
     top: u64,
@@ -45,14 +45,14 @@ struct Search<'a> {
     describer: Describer<'a>,
     limit: usize,
     page: Page,
-    /// Behind the last file of the page.
+    /// The position after the last file of the page.
     last: Place,
 }
 
-/// Whether a search goes on.
+/// Whether a search continues.
 enum Flow {
     On,
-    /// The next page starts there.
+    /// The next page starts at this position.
     Stop(Place),
 }
 
@@ -78,7 +78,7 @@ impl<'a> Search<'a> {
             last: Place { top: cursor.from, after: cursor.after.clone() },
         };
         let mut flow = Flow::On;
-        // What a program is bound to is all there is.
+        // A bound access key sees only the subtree that it is bound to.
         let whole = bound && top.is_some();
         if cursor.from == 0
             && let Some(top) = top
@@ -124,7 +124,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A file that a user was given by itself, or the files below a directory.
+    /// Adds a directly shared file, or the files below a directory.
     fn top(&mut self, top: u64, reached: Reached, after: &[String]) -> Result<Flow, Stop> {
         let Reached { entry, path, access, .. } = reached;
         if entry.is_directory() {
@@ -136,7 +136,7 @@ impl<'a> Search<'a> {
         self.found(&entry, path, access, Place { top: top.saturating_add(1), after: Vec::new() })
     }
 
-    /// The files below a directory.
+    /// Adds the files below a directory.
     fn below(
         &mut self,
         top: u64,
@@ -170,7 +170,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Goes down the way that the prefix prescribes.
+    /// Descends along the path components that the prefix requires.
     fn descend(
         &mut self,
         mut directory: Entry,
@@ -188,7 +188,7 @@ impl<'a> Search<'a> {
         Ok(Some((directory, path, access)))
     }
 
-    /// Takes a file into the page; one more than fit in says that there is a next page.
+    /// Adds a file to the page. If the page is full, it stops the search, since a next page exists.
     fn found(&mut self, entry: &Entry, path: FilePath, access: Access, behind: Place) -> Result<Flow, Stop> {
         if self.page.stats.len() == self.limit {
             return Ok(Flow::Stop(self.last.clone()));
@@ -199,14 +199,14 @@ impl<'a> Search<'a> {
     }
 }
 
-/// A text that paths start with: whole components, and the beginning of the next one.
+/// A path prefix: complete components, and the beginning of the next one.
 struct Prefix {
     whole: Vec<String>,
     begun: String,
 }
 
 impl Prefix {
-    /// With or without a leading slash, as paths are.
+    /// The leading slash is optional, as in paths.
     fn parse(text: &str) -> Self {
         let mut whole: Vec<String> = text.strip_prefix('/').unwrap_or(text).split('/').map(str::to_owned).collect();
         let begun = whole.pop().unwrap_or_default();
@@ -220,8 +220,7 @@ impl Prefix {
             && components[self.whole.len()].starts_with(&self.begun)
     }
 
-    /// What must follow below a directory at `base`: components, and how the next one begins. Nothing when no path
-    /// below it is admitted.
+    /// The remainder of the prefix below the directory `base`. `None` if no path below that directory can match.
     fn below(&self, base: &[String]) -> Option<(&[String], &str)> {
         match self.whole.strip_prefix(base) {
             Some(way) => Some((way, &self.begun)),

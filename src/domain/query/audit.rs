@@ -1,4 +1,4 @@
-//! Who did what.
+//! Reads the audit log.
 
 use std::collections::BTreeMap;
 
@@ -9,12 +9,12 @@ use crate::rows::{AuditRow, AuditState, DOOMED, NO_PARENT};
 use crate::rules::Describer;
 use crate::{Fault, FileId, ReadStore, Sha256, audit as chain, tables};
 
-/// A row of the audit, with the name of who did it and its own hash.
+/// An audit row with its actor's name and its hash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditStat {
     pub number: u64,
     pub row: AuditRow,
-    /// Nothing for an operator with the cluster secret.
+    /// The actor's username; `None` for the system or an operator with the cluster secret.
     pub by: Option<String>,
     pub hash: Sha256,
 }
@@ -24,11 +24,11 @@ pub struct AuditPage {
     pub rows: Vec<AuditStat>,
     /// The number that the next page begins with.
     pub next: Option<u64>,
-    /// From the `id:25` of a row to `owner:/path`, for the files that still exist or are in the trash.
+    /// Maps a row's `id:25` to `owner:/path`, for files that still exist or are in the trash.
     pub paths: BTreeMap<String, String>,
 }
 
-/// At most `limit` rows from a number on, the oldest first.
+/// At most `limit` rows starting at number `from`, oldest first.
 ///
 /// # Errors
 /// When the storage fails.
@@ -76,7 +76,7 @@ fn last_path(store: &dyn ReadStore, users: &mut Describer<'_>, file: FileId) -> 
     Ok(None)
 }
 
-/// Where the audit stands.
+/// The audit log's range of row numbers, size and newest hash.
 ///
 /// # Errors
 /// When the storage fails.

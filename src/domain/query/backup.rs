@@ -1,10 +1,10 @@
-//! What backup and restore ask.
+//! Queries for backup and restore.
 
 use crate::path::MAX_COMPONENTS;
 use crate::rows::{BIN, ContentState, DOOMED, NO_PARENT, Restore, Server};
 use crate::{BlobId, ContentId, Fault, FileId, ReadStore, Schema, rules, tables};
 
-/// What the cluster was, or is being, restored from.
+/// The state of the cluster's running or finished restore.
 ///
 /// # Errors
 /// When the storage fails.
@@ -18,7 +18,7 @@ pub fn is_restoring(store: &dyn ReadStore) -> Result<bool, Fault> {
     Ok(tables::restore(store)?.is_some_and(|restore| !restore.done))
 }
 
-/// Whether nobody ever had an account.
+/// Whether the cluster has never had an account.
 ///
 /// # Errors
 /// When the storage fails.
@@ -26,7 +26,7 @@ pub fn is_unused(store: &dyn ReadStore) -> Result<bool, Fault> {
     rules::is_unused(store)
 }
 
-/// Those of `contents` that are not there.
+/// The ids in `contents` that have no sealed content.
 ///
 /// # Errors
 /// When the storage fails.
@@ -41,8 +41,8 @@ pub fn missing_contents(store: &dyn ReadStore, contents: &[ContentId]) -> Result
     Ok(missing)
 }
 
-/// Where a file is, as people write it: `OWNER:/PATH`. For people alone: what cannot be told, as where an invariant is
-/// broken, is a `?`.
+/// A file's path as `OWNER:/PATH`, for display only. Parts that cannot be resolved, for example because an invariant is
+/// broken, appear as `?`.
 ///
 /// # Errors
 /// When the storage fails.
@@ -55,7 +55,7 @@ pub fn full_path(store: &dyn ReadStore, file: FileId) -> Result<String, Fault> {
     let (mut names, mut parent) = (vec![entry.name], entry.parent);
     while parent != NO_PARENT {
         if parent == DOOMED || parent == BIN {
-            // Its own name there is a number, and its path is nobody's any more.
+            // A deleted entry has a numeric internal name and no path.
             names.pop();
             names.push("(deleted)".to_owned());
             break;
@@ -74,7 +74,7 @@ pub fn full_path(store: &dyn ReadStore, file: FileId) -> Result<String, Fault> {
     Ok(format!("{owner}:/{}", names.join("/")))
 }
 
-/// Whether a record names a blob.
+/// Whether an extent references the blob.
 ///
 /// # Errors
 /// When the storage fails.
@@ -82,8 +82,7 @@ pub fn is_named(store: &dyn ReadStore, blob: BlobId) -> Result<bool, Fault> {
     Ok(super::extent_of_blob(store, &tables::servers(store)?, blob)?.is_some())
 }
 
-/// The servers that may have bytes of a blob: first those where a record names it, then those where it is garbage that
-/// was not deleted yet.
+/// The servers that may store a blob: first those with a referenced copy, then those with a garbage row for it.
 ///
 /// # Errors
 /// When the storage fails.
@@ -101,7 +100,7 @@ pub fn holders(store: &dyn ReadStore, blob: BlobId) -> Result<Vec<Server>, Fault
     Ok(named)
 }
 
-/// Nothing before bootstrap.
+/// The cluster's schema; `None` before bootstrap.
 ///
 /// # Errors
 /// When the storage fails.

@@ -233,7 +233,7 @@ fn bucket_page(store: &Budget<'_>, user: UserId, prefix: &str, after: &str, limi
         }
         return Ok(page);
     }
-    // The candidates: one more than fit of the root's entries, and all published names, which are held in memory.
+    // The candidates are up to `limit + 1` entries of the root, and all published names, which are held in memory.
     let start = keys::name(account.root, prefix);
     let from = keys::after(&keys::name(account.root, after)).max(start.clone());
     let own = tables::children_between(store, &from, keys::end_of(&start).as_deref(), limit + 1)?;

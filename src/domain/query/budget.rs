@@ -5,20 +5,21 @@ use std::cell::Cell;
 use crate::store::Row;
 use crate::{Fault, ReadStore, Scope, Table};
 
-/// Gets and rows after which a page ends, whatever it holds by then. A page of a thousand files costs some 4,000 in one's
-/// own tree. Eyeballed: below a tenth of a second where much of it has to come from the disk.
+/// The number of gets and scanned rows after which a page ends, even if it is not full. A page of a thousand of the
+/// user's own files costs about 4,000. By a rough estimate, the limit takes under 100 ms even if much comes from disk.
 pub(super) const MAX_READS: usize = 10_000;
 /// The nominal nanoseconds of policy evaluation that count as one read.
 const WORK_PER_READ: usize = 8_000;
 
-/// The most work of decoding a stored policy and deciding the access to one entry. Searches have a limit of their own, so their
-/// share stops growing. Charging the load covers every rule that evaluates a policy; a page that keeps one charges its further uses.
+/// An upper bound of the work of decoding a stored policy and deciding access to one entry. Searches have their own
+/// limit, so their share is capped. Charging at load covers every rule that evaluates a policy; a page that caches a
+/// policy charges its further uses.
 fn work_of_policy(bytes: usize) -> usize {
     2_000 * bytes.min(1_000) + 30 * bytes
 }
 
-/// Counts what is read through it. It refuses nothing: an answer that is half read is none. Whoever makes a page asks
-/// between two steps, each of which costs no more than a path is deep, whether to end it there.
+/// Wraps a store and counts its reads. It never fails a read, because a partly read item is useless. The caller checks
+/// the budget between steps, whose cost is bounded by the depth of a path.
 pub(super) struct Budget<'a> {
     store: &'a dyn ReadStore,
     left: Cell<usize>,

@@ -11,7 +11,8 @@ use crate::tables::{self, MAX_NOTIFYING_BUCKETS, keys};
 use crate::terms::FileRef;
 use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, Table, UserId, recovery};
 
-/// A place in a feed. Clients must not be able to forge one: an earlier place reveals changes from before they had access.
+/// A position in a feed. Clients must not be able to forge it: an earlier position reveals changes from before they had
+/// access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FeedPosition {
     pub generation: u32,

@@ -23,7 +23,7 @@ pub fn servers(store: &dyn ReadStore) -> Result<Vec<Server>, Fault> {
     tables::servers(store)
 }
 
-/// The key of a file server that is to be believed.
+/// The trusted public key of a file server; `None` if it is unknown or was removed.
 ///
 /// # Errors
 /// When the storage fails.
@@ -45,7 +45,7 @@ pub fn policy(store: &dyn ReadStore) -> Result<Policy, Fault> {
     tables::policy(store)
 }
 
-/// Nothing before bootstrap.
+/// The cluster's id and name; `None` before bootstrap.
 ///
 /// # Errors
 /// When the storage fails.
@@ -82,27 +82,27 @@ pub fn trash_pending(store: &dyn ReadStore, now: ClusterTime, unread_before: Clu
     Ok(tables::has_children(store, DOOMED)? || !tables::dead(store, now, unread_before, 1)?.is_empty())
 }
 
-/// What tells the replication job that something has happened. Cheap to read often, and no count of what goes on by itself
-/// is in it.
+/// A summary of the state whose change wakes the repair job. It is cheap to poll, and omits counters that change during
+/// normal operation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Signal {
     pub servers: Vec<ServerSignal>,
     pub ring: Vec<ServerId>,
     pub copies: u32,
-    /// When the walks began, by kind, and whether they rest.
+    /// For each kind of sweep, its start time and whether it is paused.
     pub sweeps: Vec<Option<(ClusterTime, bool)>>,
-    /// Since when the newest repair that was ever owed has been.
+    /// The time at which the most recent repair was queued, even if it is finished.
     pub newest_repair: Option<ClusterTime>,
 }
 
-/// Where a server stands.
+/// The part of a server's state that matters to the repair job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerSignal {
     pub server_id: ServerId,
     pub epoch: Epoch,
     pub state: ServerState,
     pub full: bool,
-    /// Records name copies on it that have to be replaced, moved or verified, or have to be counted anew.
+    /// The server has referenced copies that must be replaced, moved, verified or recounted.
     pub owes: bool,
 }
 

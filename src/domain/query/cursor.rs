@@ -1,8 +1,7 @@
-//! Where a page ended, as an opaque text.
+//! Opaque pagination cursors.
 //!
-//! A cursor names a place, not a row or an offset, so that it stays valid whatever changes between two pages: the
-//! next page starts at what then comes after that place. It comes back from clients and is believed in nothing but
-//! where to look.
+//! A cursor identifies a position in key order, not a row or an offset, so it stays valid when the data changes between
+//! pages. It comes from clients and is untrusted: it only selects where a scan starts.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -13,7 +12,7 @@ use crate::record::Record;
 use crate::record::declare::record;
 use crate::stop::{Stop, reject};
 
-/// What is paged. A cursor of one list says nothing in another.
+/// The listing that a cursor belongs to. It is invalid for any other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Paged {
     Children = 1,
@@ -37,9 +36,9 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub(super) struct Cursor as "cursor" {
         paged: u32 = 1,
-        /// The first entry or fence that may still come.
+        /// The first entry id or fence that the next page may contain.
         pub(super) from: u64 = 2,
-        /// The way to what came last.
+        /// The path components of the last item returned.
         pub(super) after: Vec<String> = 3,
     }
 }
@@ -53,7 +52,7 @@ impl Cursor {
         URL_SAFE_NO_PAD.encode(self.to_bytes())
     }
 
-    /// The cursor of a request; the beginning where there is none.
+    /// Parses a request's cursor. Without one, the listing starts at the beginning.
     pub(super) fn read(paged: Paged, text: Option<&str>) -> Result<Self, Stop> {
         let Some(text) = text else { return Ok(Self::new(paged, 0, Vec::new())) };
         let decode = || {

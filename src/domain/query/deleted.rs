@@ -9,7 +9,7 @@ use crate::rows::{Extent, Layout, Server, Tally};
 use crate::tables::{self, keys};
 use crate::{ClusterTime, ContentId, ExtentAt, Fault, ReadStore, ServerId};
 
-/// The most extents, parts and contents that are read. The others count as pending until they are released.
+/// Maximum extents, parts and contents read. The others count as pending until they are released.
 const MAX_ROWS: usize = 10_000;
 
 /// The dead contents, and the parts that only they refer to.
@@ -64,7 +64,7 @@ impl DeletedExtents {
         }
     }
 
-    /// Their part of a server's counters.
+    /// The deleted extents' contribution to a server's counters.
     pub(super) fn on(&self, server: ServerId) -> Tally {
         self.tallies.get(&server).copied().unwrap_or_default()
     }

@@ -1,4 +1,4 @@
-//! What one node's state says about copies that are about to be deleted.
+//! Checks copies that are about to be deleted against this node's state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,18 +14,18 @@ const MAX_COUNTED: usize = 100_000;
 /// The most garbage rows that [`is_needed_by_backup`] and [`holds_last_copies`] read: a few milliseconds' worth.
 const MAX_EXAMINED: usize = 4_000;
 
-/// What a state says about one copy.
+/// The status of one copy in the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyState {
-    /// It is listed for deletion, and no record names it.
+    /// The copy is listed for deletion, and no extent references it.
     Garbage,
-    /// A record names it.
+    /// An extent references the copy.
     Named,
-    /// The state has no row about it, or only an obsolete one.
+    /// The index has no row for the copy, or only an obsolete one.
     Unknown,
 }
 
-/// What the state says about a copy.
+/// Looks up the status of a copy.
 ///
 /// # Errors
 /// When the storage fails.
@@ -57,7 +57,7 @@ impl ErasureJudge {
         Self { servers: model.servers().cloned().collect(), model, suspect }
     }
 
-    /// The extent for whose sake a released copy must stay.
+    /// The live extent that still needs a released copy, if any.
     ///
     /// # Errors
     /// When the storage fails.
@@ -127,7 +127,7 @@ pub fn extent_of_blob(store: &dyn ReadStore, servers: &[Server], blob: BlobId) -
     tables::extent_of_blob(store, servers, blob)
 }
 
-/// The record at `at`, if it is still that of the blob.
+/// The extent at `at`, if it still refers to `blob`.
 ///
 /// # Errors
 /// When the storage fails.
@@ -143,7 +143,7 @@ pub struct PendingDeletions {
     /// Copies in quarantine.
     pub orphans: u64,
     pub orphan_bytes: u64,
-    /// Those of the orphans that stay until an admin confirms the index.
+    /// The orphans that stay until an admin confirms the index.
     pub unconfirmed_orphans: u64,
     /// There are more rows than were counted.
     pub truncated: bool,

@@ -1,4 +1,4 @@
-//! Single files, and what may be done with them.
+//! Queries for the metadata of single files and for access to them.
 
 use super::{AccessDecision, AccessMode, Asked};
 use crate::response::Stat;
@@ -12,7 +12,7 @@ fn describe(store: &dyn ReadStore, reached: Reached) -> Result<Stat, Stop> {
     Ok(Describer::new(store).stat(&reached.entry, reached.path, reached.access)?)
 }
 
-/// One entry. A program also finds the directories that lead to its own.
+/// The metadata of one entry. A bound access key also sees the ancestors of the entry that it is bound to.
 ///
 /// # Errors
 /// When the storage fails.
@@ -48,7 +48,7 @@ pub fn stored_spelling(
     Ok(FilePath::from_components(names).filter(|_| is_visible).unwrap_or_else(|| at.path.clone()))
 }
 
-/// An extent that something names, for jobs that act for nobody.
+/// A live extent, for background jobs. Checks no permission.
 ///
 /// # Errors
 /// When the storage fails.
@@ -56,8 +56,8 @@ pub fn extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<Extent>, Fau
     tables::live_extent(store, at)
 }
 
-/// The rejection that a `Write` at this path would get now, before any byte is moved; otherwise how many bytes its owner
-/// has room for. `bytes` is the size, where it is known, and else 0.
+/// Checks a `Write` at this path before any data is transferred, and returns the owner's remaining quota in bytes.
+/// `bytes` is the file size, or 0 if unknown.
 ///
 /// # Errors
 /// When the storage fails.
@@ -72,7 +72,7 @@ pub fn precheck_write(
     settle(rules::place(store, user, at, replace, shown).and_then(|found| room(store, &found, bytes)))
 }
 
-/// The rejection that an `Update` would get now, and the rest, as of [`precheck_write`].
+/// As [`precheck_write`], for an `Update`.
 ///
 /// # Errors
 /// When the storage fails.
@@ -89,7 +89,8 @@ pub fn precheck_update(
     settle(reached.and_then(|reached| room(store, &Found::Entry(reached), bytes)))
 }
 
-/// How many bytes there is room for where a file may come, if there is for so many.
+/// The bytes that the quota and the upload link, if any, still allow at a destination. Rejects the write if `bytes` do
+/// not fit.
 fn room(store: &dyn ReadStore, found: &Found, bytes: u64) -> Result<u64, Stop> {
     let policy = tables::policy(store)?;
     let (usage, files) = match found {
@@ -97,7 +98,7 @@ fn room(store: &dyn ReadStore, found: &Found, bytes: u64) -> Result<u64, Stop> {
         Found::Entry(reached) => {
             let mut usage = tables::usage(store, reached.entry.owner)?;
             if !rules::retained(store, &policy, reached.directories())?.keeps_versions() {
-                // What is there makes room for what comes.
+                // Replacing the current version frees its bytes.
                 let goes = reached.entry.file().map_or(0, |file| file.current.size);
                 usage.bytes = usage.bytes.saturating_sub(goes);
             }
@@ -109,7 +110,7 @@ fn room(store: &dyn ReadStore, found: &Found, bytes: u64) -> Result<u64, Stop> {
     Ok(rules::room(&usage, &policy).min(of_link))
 }
 
-/// Whether a user may read or write a file now; asked by services that guard something of their own with it.
+/// Whether a user may read or write a file now. External services use this to guard their own resources.
 ///
 /// # Errors
 /// When the storage fails.
@@ -147,7 +148,7 @@ fn may_change(store: &dyn ReadStore, user: UserId, reached: &Reached, lock: Opti
     rules::check_lock(store, user, reached, Tokens { relied: lock, shown: &[] })
 }
 
-/// An entry's label: the example of a next schema.
+/// An entry's label, the example feature of the next schema.
 ///
 /// # Errors
 /// When the storage fails.

@@ -1,4 +1,4 @@
-//! Groups, and who is in them.
+//! Queries for groups and their members.
 
 use super::cursor::{Cursor, Paged};
 use super::{Asked, MAX_PAGE};
@@ -7,20 +7,20 @@ use crate::rules::{self, Describer};
 use crate::stop::{Stop, settle};
 use crate::{GroupId, ReadStore, UserId, WallTime, tables};
 
-/// A group as one of its members sees it, or an admin.
+/// A group as a member or an admin sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupStat {
     pub name: String,
     pub created_at: WallTime,
-    /// How many there are.
+    /// The number of members.
     pub members: usize,
-    /// Whether who asks says who is in it.
+    /// Whether the caller may change the membership.
     pub manager: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupPage {
-    /// In the order in which they were made.
+    /// In creation order.
     pub groups: Vec<GroupStat>,
     pub next: Option<String>,
 }
@@ -29,7 +29,7 @@ pub struct GroupPage {
 pub struct MemberStat {
     pub username: String,
     pub manager: bool,
-    /// Because an issuer of logins says so.
+    /// The membership comes from an identity provider's claim.
     pub by_issuer: bool,
 }
 
@@ -74,7 +74,7 @@ fn shown(caller: &User, group: Group) -> GroupStat {
     GroupStat { name: group.name, created_at: group.created_at, members: group.members.len(), manager }
 }
 
-/// Who is in a group, for its members and admins, by name; 500 at most.
+/// The members of a group, sorted by name; at most 500. Only members and admins may list them.
 ///
 /// # Errors
 /// When the storage fails.

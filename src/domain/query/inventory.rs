@@ -1,8 +1,8 @@
-//! What a file server holds, beside what the records say that it holds.
+//! Compares a file server's inventory with the copies that the index records for it.
 //!
-//! A report is about a range of blobs, and says of each blob in it whether and which copy is there. The state that it is
-//! compared with was read after the report came, so what was committed before the items were listed is in it. What was
-//! committed since looks missing, and is asked for before it is believed.
+//! A report covers a range of blobs and lists the copy that the server stores of each. The index is read after the
+//! report arrives, so it includes everything that was committed before the listing. A copy committed later looks
+//! missing, so the server is asked again before the copy is treated as lost.
 
 use super::Asked;
 use crate::rows::Server;
@@ -10,32 +10,32 @@ use crate::stop::{Stop, reject, settle};
 use crate::tables;
 use crate::{BlobId, CopyAt, CopyId, CopySum, Epoch, Fault, ReadStore, RejectionKind, Replica, ServerId};
 
-/// The most copies of one sum. A file server's parts have some thousand.
+/// Maximum number of copies in one sum. A file server sums a few thousand at a time.
 const MAX_SUMMED: usize = 100_000;
 
-/// What a file server has of one blob.
+/// One blob in a file server's inventory report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
     pub blob_id: BlobId,
-    /// Nothing where the copy is damaged so that nobody can tell which one it was.
+    /// `None` if the copy is too damaged to identify.
     pub copy: Option<HeldCopy>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HeldCopy {
     pub copy_id: CopyId,
-    /// By the file server's own clock.
+    /// Measured by the file server's clock.
     pub age_ms: u64,
 }
 
-/// The file server that reports, as the one that it says it is.
+/// The id and epoch that a reporting file server claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reporter {
     pub server_id: ServerId,
     pub epoch: Epoch,
 }
 
-/// The blobs after `after` up to and including `through`; nothing stands for the first and the last there can be.
+/// The blobs after `after`, up to and including `through`. `None` leaves that end unbounded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BlobRange {
     pub after: Option<BlobId>,
@@ -48,25 +48,26 @@ impl BlobRange {
     }
 }
 
-/// What the items of a report come to.
+/// The orphaned and damaged copies found in a report.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Surplus {
-    /// No record names them on this server, and no commit is about to. A record may name their blob on other servers.
+    /// Copies that no extent references on this server, and that no commit is about to. Their blob may be referenced on
+    /// other servers.
     pub orphans: Vec<CopyAt>,
-    /// A record names them, and they are damaged beyond recognition: to be reported.
+    /// Referenced copies that are too damaged to identify. The caller must report them.
     pub damaged: Vec<CopyAt>,
 }
 
-/// Copies that the records name and that the report does not have.
+/// Copies that the index records but the report lacks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Missing {
     pub copies: Vec<CopyAt>,
-    /// Where the comparison goes on; nothing where it is through with the range.
+    /// The blob after which the comparison continues; `None` at the end of the range.
     pub next: Option<BlobId>,
 }
 
-/// Whether the copies that a server holds in `range` are the ones that records name there, or that are to be deleted and are not
-/// yet. It costs two scans of short rows, and no look at a file.
+/// Whether a server's copies in `range` are exactly the recorded ones plus its undeleted garbage. This costs two scans
+/// of short rows and reads no extent.
 ///
 /// # Errors
 /// As [`surplus`].
@@ -76,7 +77,7 @@ pub fn agrees(store: &dyn ReadStore, reporter: Reporter, range: BlobRange, held:
 
 fn adds_up(store: &dyn ReadStore, reporter: Reporter, range: BlobRange, held: CopySum) -> Result<bool, Stop> {
     let server_id = reporting_server(store, reporter)?.server_id;
-    // With one row more it is another sum anyway.
+    // One row more than reported is enough to make the sums differ.
     let limit = usize::try_from(held.copies).unwrap_or(usize::MAX).saturating_add(1).min(MAX_SUMMED);
     let mut named = CopySum::default();
     for (blob_id, placement) in tables::placements_after(store, server_id, range.after, limit)? {
@@ -85,7 +86,7 @@ fn adds_up(store: &dyn ReadStore, reporter: Reporter, range: BlobRange, held: Co
         }
         named.add(blob_id, placement.copy_id);
     }
-    // Rows of what was deleted stay for a while.
+    // Garbage rows stay for a while after the copy is deleted.
     for (copy, row) in tables::garbage_within(store, server_id, range.after, range.through, MAX_SUMMED)? {
         if row.deleted_at.is_none() {
             named.add(copy.blob_id, copy.copy_id);
@@ -94,7 +95,7 @@ fn adds_up(store: &dyn ReadStore, reporter: Reporter, range: BlobRange, held: Co
     Ok(named == held)
 }
 
-/// Judges what is there: `held` is in ascending order.
+/// Finds the orphaned and damaged copies in `reported`, which is in ascending order.
 ///
 /// # Errors
 /// When the storage fails. A server that is not known, not up, or has another epoch is refused.
@@ -110,8 +111,8 @@ fn find_surplus(store: &dyn ReadStore, reporter: Reporter, held: &[Held]) -> Res
         let at = |copy_id| CopyAt { server_id: reporter.server_id, blob_id: item.blob_id, copy_id };
         let named = named_copy(store, reporter.server_id, item.blob_id)?;
         let orphan = match (item.copy, named) {
-            // Where another copy is there than the one named, it is what a repair left whose commit was lost: its bytes may
-            // be the only good ones. The repair that comes takes it over, or drops the server from the record.
+            // A copy other than the recorded one was left by a repair whose commit was lost, and may be the only good
+            // one. The next repair adopts it, or drops the server from the extent.
             (Some(_), Some(_)) => None,
             // A copy of a written-off extent is adopted without delay.
             (Some(held), None) if tables::lost_blob(store, item.blob_id)?.is_some() => Some(held.copy_id),
@@ -122,8 +123,8 @@ fn find_surplus(store: &dyn ReadStore, reporter: Reporter, held: &[Held]) -> Res
                 }
                 None
             }
-            // Which copy it was, and how old, nobody can tell. Bytes under this id are deleted only while they are
-            // damaged: a copy that was just in the making is not hit.
+            // The copy's id and age are unknown. Copy id 0 deletes a blob only while it is damaged, so a copy that was
+            // still being written is safe.
             (None, None) => Some(CopyId(0)),
         };
         if let Some(copy_id) = orphan
@@ -135,8 +136,8 @@ fn find_surplus(store: &dyn ReadStore, reporter: Reporter, held: &[Held]) -> Res
     Ok(surplus)
 }
 
-/// Finds what is not there, among at most `limit` copies that records name in `range`. Copies of older epochs, and those
-/// that were reported before, are the leader's job's and passed by.
+/// Finds the missing copies among at most `limit` recorded copies in `range`. Stale and already reported copies are
+/// skipped, because the leader's repair job handles them.
 ///
 /// # Errors
 /// As [`surplus`].
@@ -172,7 +173,7 @@ fn find_missing(
         let lost = match there {
             None => true,
             Some(Some(copy)) => copy.copy_id != named.copy_id,
-            // Damaged, which is no matter of asking.
+            // The copy is damaged, so the server need not be asked again.
             Some(None) => false,
         };
         if lost && is_sound(&server, &named) {
@@ -194,7 +195,7 @@ fn reporting_server(store: &dyn ReadStore, reporter: Reporter) -> Result<Server,
     })
 }
 
-/// The copy of a blob that a record names on a server.
+/// The copy of a blob that the index records on a server.
 fn named_copy(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<Option<Replica>, Fault> {
     let Some(placement) = tables::placement(store, server, blob)? else { return Ok(None) };
     let extent = tables::extent(store, placement.at)?.filter(|extent| extent.blob_id == blob);
@@ -202,7 +203,7 @@ fn named_copy(store: &dyn ReadStore, server: ServerId, blob: BlobId) -> Result<O
     Ok(replicas.into_iter().find(|replica| replica.server_id == server))
 }
 
-/// Whether the copy is held to be good, now or as soon as the server vouches for it, so that the contrary is news.
+/// Whether the copy counts, now or once the server confirms its copies. Only the loss of such a copy needs reporting.
 fn is_sound(server: &Server, replica: &Replica) -> bool {
     server.counts(replica) || server.is_in_doubt(replica)
 }

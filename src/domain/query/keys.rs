@@ -1,4 +1,4 @@
-//! Access keys: whom a program acts for, and which keys a user has.
+//! Looks up access keys for authentication, and lists a user's keys.
 
 use super::MAX_PAGE;
 use crate::rows::{LinkTerms, ProgramKey};
@@ -6,23 +6,23 @@ use crate::rules::{self, BulkAccess, Describer};
 use crate::stop::settle;
 use crate::{AccessKey, ClusterTime, Fault, FileId, FilePath, ReadStore, Scope, UserId, WallTime, tables};
 
-/// An access key that holds. Whether it is the caller's says its secret alone, which the node compares.
+/// An access key that is currently valid. The node must still verify the caller's secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandingKey {
     pub scope: Scope,
-    /// Of its user.
+    /// The name of the key's user.
     pub username: String,
     pub sealed: Vec<u8>,
     pub wall_expires_at: Option<WallTime>,
-    /// When it was used last, to the day.
+    /// The time of last use, accurate to a day.
     pub wall_seen_at: Option<WallTime>,
-    /// With these it opens its link alone.
+    /// If set, the key works only as a link.
     pub terms: Option<LinkTerms>,
-    /// A user chose its ID and its secret.
+    /// The key's ID and secret were supplied by a user.
     pub is_imported: bool,
 }
 
-/// An access key, while it holds. `floor` is as in [`session`](super::session).
+/// An access key, if it is still valid. `floor` is as in [`session`](super::session).
 ///
 /// # Errors
 /// When the storage fails.
@@ -45,12 +45,12 @@ pub fn access_key(store: &dyn ReadStore, key: AccessKey, floor: ClusterTime) -> 
 pub struct KeyStat {
     pub access_key: AccessKey,
     pub row: ProgramKey,
-    /// Where that is that it is bound to: the owner's name, and the path in the owner's tree. Nothing where it is
-    /// bound to none, or to one that is out of its user's reach.
+    /// The owner's name and the path of the entry that the key is bound to. `None` if the key is unbound or its user
+    /// cannot access that entry.
     pub place: Option<(String, FilePath)>,
 }
 
-/// The access keys of a user that hold, the newest first.
+/// A user's valid access keys, newest first.
 ///
 /// # Errors
 /// When the storage fails.
@@ -75,7 +75,8 @@ fn place(
     entry: FileId,
 ) -> Result<Option<(String, FilePath)>, Fault> {
     let Some(entry) = tables::entry(store, entry)? else { return Ok(None) };
-    // The list has no pages, and must show every key so that it can be revoked. Only places in other trees are left out.
+    // The list has no pages, and must show every key so that it can be revoked. Only locations in other users' trees
+    // are omitted.
     if entry.owner != user && access.allowance.is_spent(store)? {
         return Ok(None);
     }

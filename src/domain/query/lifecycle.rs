@@ -1,4 +1,5 @@
-//! The lifecycle scan: what a bucket's rules make due, one bounded step at a time. The leader's job and the dry run share it.
+//! The lifecycle scan finds the items that a bucket's rules expire, one bounded step at a time. The leader's job and
+//! the dry run share it.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -30,7 +31,7 @@ const MAX_CURSOR_BYTES: usize = 16 * 1024;
 /// A new leader's cluster time continues from the last entry, so an idle cluster loses at most this much of every age.
 const MAX_UNRECORDED_MS: u64 = 10 * 60 * 1000;
 
-/// The clocks by which a scan judges.
+/// The times against which a scan evaluates rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LifecycleTime {
     pub now: ClusterTime,
@@ -83,11 +84,11 @@ pub struct LifecyclePreview {
 pub struct LifecycleBucket {
     pub bucket: FileId,
     pub revision: u64,
-    /// Where its unfinished pass stands.
+    /// The position of the unfinished pass, if any.
     pub cursor: Option<LifecycleCursor>,
 }
 
-/// The leader's work.
+/// The lifecycle work that the leader has pending.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LifecycleWork {
     /// Empty in safe mode and during a restore.
@@ -136,7 +137,7 @@ pub fn lifecycle_step(
     Ok(Some(ApplyLifecycle { bucket: *bucket, revision: *revision, day: time.day, due, next }))
 }
 
-/// What the bucket's rules, or the `unsaved` ones, would remove now. Only the owner may ask.
+/// Lists the items that the bucket's rules, or the `unsaved` ones, would remove now. Only the owner may do this.
 ///
 /// # Errors
 /// When the storage fails.
@@ -230,7 +231,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Judges by the name alone, which saves reading the entries outside the rules' prefixes.
+    /// Decides by the name alone, which saves reading the entries outside the rules' prefixes.
     fn may_concern(&self, prefix: &str, name_key: &[u8]) -> bool {
         let name = String::from_utf8_lossy(name_key.get(size_of::<FileId>()..).unwrap_or_default());
         self.rules.concerns(&[prefix, super::key_segment(name.trim_end_matches(['\0', '/']))].concat())

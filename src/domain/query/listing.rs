@@ -64,7 +64,7 @@ fn list_page(
         let access = rules::access_below(store, &receiver, reached.access, &entry)?;
         let mut components = reached.path.components().to_vec();
         components.push(name);
-        // What no path can name is shown by no list.
+        // Listings omit entries whose path exceeds the limits.
         let Some(path) = FilePath::from_components(components) else { continue };
         page.stats.push(describer.stat(&entry, path, access)?);
     }

@@ -1,4 +1,4 @@
-//! Locks, as their holders see them, and as they are in the way of others.
+//! Queries for the locks that a user holds and the locks that cover a path.
 
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
@@ -10,8 +10,8 @@ use crate::stop::{Stop, settle};
 use crate::terms::{Etag, LockProof, PathRef};
 use crate::{Depth, Fault, Fence, FileId, FilePath, ReadStore, UserId, tables};
 
-/// The locks that a user holds, in the order in which they were taken. A lock on a file that was taken from the user,
-/// or that waits in the trash, is not shown.
+/// The locks that a user holds, oldest first. Locks on files that are in the trash or no longer accessible to the user
+/// are omitted.
 ///
 /// # Errors
 /// When the storage fails.
@@ -28,7 +28,7 @@ fn locks_page(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usi
         page.next = held.pop().and_then(|(fence, _)| from(fence));
     }
     for (fence, file_id) in held {
-        // Each costs a path's depth, twice.
+        // Each lock costs two walks along its path.
         if store.is_spent() {
             page.next = from(fence);
             break;
@@ -51,12 +51,12 @@ pub fn held_tokens(store: &dyn ReadStore, user: UserId, tokens: &[LockProof]) ->
     settle(rules::check_shown(tokens).and_then(|()| rules::held_tokens(store, user, tokens)))
 }
 
-/// What holds at a path, whether or not something is there.
+/// The ETag and the locks at a path, which need not exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
-    /// Of the file that is there.
+    /// The ETag of the file at the path, if any.
     pub etag: Option<Etag>,
-    /// The lock that keeps others from writing there: on what is there, or on a directory above with all that is below it.
+    /// The nearest lock that blocks other writers: a lock on the entry, or a depth-infinity lock on an ancestor.
     pub lock: Option<StandingLock>,
     /// All such locks, nearest first. Several are possible only if they are shared.
     pub locks: Vec<StandingLock>,
@@ -65,9 +65,9 @@ pub struct Standing {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandingLock {
     pub lock: LockStat,
-    /// What its token shows.
+    /// The values that the lock's token must match.
     pub proof: LockProof,
-    /// Of what it was taken on.
+    /// The path of the locked entry.
     pub path: FilePath,
 }
 
@@ -94,7 +94,7 @@ fn standing_at(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Stan
     Ok(Standing { etag, lock: locks.first().cloned(), locks })
 }
 
-/// The locks of directories that cover everything below them. `above` begins with the nearest one and ends with the root.
+/// The depth-infinity locks on `ancestors`, which begins with the parent and ends with the root.
 fn deep_locks(store: &dyn ReadStore, above: &[FileId], path: &FilePath) -> Result<Vec<StandingLock>, Fault> {
     let (mut found, holders) = (Vec::new(), &mut BulkAccess::default());
     for (at, id) in above.iter().enumerate() {

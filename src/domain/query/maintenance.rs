@@ -12,43 +12,44 @@ use crate::stop::settle;
 use crate::tables::{self, MAX_COPIES};
 use crate::{ClusterTime, ExtentAt, Fault, FileId, FilePath, ReadStore, ServerId, Table, UserId, rules};
 
-/// The most rows that are counted; more read as this many.
+/// Row counts are capped at this value.
 const COUNTED_ROWS: usize = 10_000;
-/// The most repairs that are asked for their age. Each priority is in the order of the files, so the oldest is not
-/// always among them; with more than this many the age of any is told well enough.
+/// Maximum number of repairs whose age is read. Within a priority the queue is not sorted by age, so the sample may
+/// miss the oldest repair, but it is a good enough estimate.
 const AGED_ROWS: usize = 1_000;
-/// The most copies of unsound servers, and the most repairs, in which files at risk are looked for.
+/// Maximum number of copies on unhealthy servers, and of queued repairs, that are searched for files at risk.
 const SEARCHED_ROWS: usize = 2_000;
-/// The most files at risk that are named.
+/// Maximum number of files at risk that are listed.
 const NAMED_FILES: usize = 20;
 
-/// What is owed, in numbers.
+/// Counts of the pending background work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Maintenance {
-    /// Files on the list of repairs by how many copies counted when they came there; the last is for that many or more.
+    /// Queued repairs, indexed by the number of valid copies at the time of queuing. The last element includes higher
+    /// numbers.
     pub by_copies: [u64; MAX_COPIES as usize + 1],
     pub servers_down: u64,
     /// Copies on servers that are down: to be replaced.
     pub to_replace: u64,
     /// Copies of older epochs on servers that returned: to be verified.
     pub to_verify: u64,
-    /// Files that lack a copy since `copies` was raised, and that are not on the list of repairs yet. An estimate from the
+    /// Files that lack a copy since `copies` was raised, and are not yet queued for repair. An estimate from the
     /// servers' counters, which is 0 only if there are none.
     pub to_raise: u64,
     /// Copies on servers that drain: to be moved.
     pub to_move: u64,
-    /// Bytes of what is to be replaced or moved, without copies of older epochs.
+    /// The size of the copies to replace or move, excluding copies of older epochs.
     pub bytes_left: u64,
     pub sweeps: Vec<(SweepKind, Sweep)>,
-    /// Rows of garbage, deleted or not.
+    /// The number of garbage rows, including those whose copy is already deleted.
     pub garbage: u64,
-    /// Those whose bytes are still there, except orphans in quarantine.
+    /// The garbage that is still on disk, except orphans in quarantine.
     pub to_delete: BTreeMap<ServerId, ToDelete>,
-    /// Until when the last hold keeps them from going, where there is one and it is not released before.
+    /// When the last hold on garbage expires, unless it is released earlier.
     pub held_until: Option<ClusterTime>,
-    /// How long they stay where nothing else is wanted.
+    /// How long garbage normally stays before it is deleted.
     pub linger_ms: u64,
-    /// Since when the oldest of all that is owed has been.
+    /// When the oldest pending work arose.
     pub oldest: Option<ClusterTime>,
 }
 
@@ -56,18 +57,18 @@ pub struct Maintenance {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ToDelete {
     pub copies: u64,
-    /// Since when the first and the last have been listed.
+    /// When the oldest and the newest of these copies became garbage.
     pub first: ClusterTime,
     pub last: ClusterTime,
 }
 
 impl Maintenance {
-    /// Files that are owed a copy. One that two servers owe counts twice.
+    /// The number of files pending repair. A file that is affected on two servers counts twice.
     pub fn pending(&self) -> u64 {
         [self.to_replace, self.to_verify, self.to_raise].into_iter().chain(self.by_copies).fold(0, u64::saturating_add)
     }
 
-    /// For how long the oldest of what is owed has been; nothing where nothing is.
+    /// The age of the oldest pending work, if any.
     pub fn oldest_age_ms(&self, now: ClusterTime) -> Option<u64> {
         self.oldest.map(|since| now.0.saturating_sub(since.0))
     }
@@ -77,13 +78,13 @@ impl Maintenance {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AtRisk {
     pub file_id: FileId,
-    /// Copies that count.
+    /// The number of valid copies.
     pub copies: usize,
-    /// The owner's name and the path in the owner's tree, for those who may read the file.
+    /// The owner's name and the path in the owner's tree, if the viewer may read the file.
     pub name: Option<(String, FilePath)>,
 }
 
-/// Who asks.
+/// The caller of a status query, which determines the file names that are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Viewer {
     User(UserId),
@@ -216,7 +217,8 @@ pub fn at_risk_with(store: &dyn ReadStore, viewer: Viewer, measured: &[ExtentAt]
     Ok(files)
 }
 
-/// The file that an extent is of, of which so many copies count; nothing where it was removed, which is no loss any more.
+/// Describes the file of an extent that has `copies` valid copies. `None` if the file was removed, since it can then no
+/// longer be lost.
 pub(super) fn file_at(
     store: &dyn ReadStore,
     viewer: Viewer,
@@ -235,7 +237,7 @@ pub(super) fn file_at(
     Ok(Some(AtRisk { file_id: entry.file_id, copies, name }))
 }
 
-/// Extents of which some copy may not count.
+/// Extents that may have an invalid copy.
 fn suspects(store: &dyn ReadStore) -> Result<BTreeSet<ExtentAt>, Fault> {
     let mut extents: BTreeSet<ExtentAt> =
         tables::repairs_from(store, &[], SEARCHED_ROWS)?.into_iter().map(|(_, at, _)| at).collect();

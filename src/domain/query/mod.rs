@@ -115,40 +115,41 @@ use super::response::Stat;
 use super::rows::Server;
 use super::{ClusterTime, Fault, Fence, FileId, FilePath, Rejection, ServerId, Sha256, UserId, Version, WallTime};
 
-/// An answer for a user, or a fault.
+/// A value or a rejection for the user, or a storage fault.
 pub type Asked<T> = Result<Result<T, Rejection>, Fault>;
 
-/// Who a login token stands for.
+/// The user and session that a login token identifies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Session {
     pub user: UserId,
     pub username: String,
     pub admin: bool,
-    /// What strangers share with the user waits for an answer.
+    /// Whether shares from unfamiliar users need this user's acceptance.
     pub asks_first: bool,
-    /// The deadline that decides.
+    /// The authoritative expiry time.
     pub expires_at: ClusterTime,
-    /// For people to see.
+    /// The expiry time for display.
     pub wall_expires_at: WallTime,
-    /// When it was used last, to the hour.
+    /// The time of last use, accurate to an hour.
     pub seen_at: ClusterTime,
-    /// What the session is called.
+    /// The session's id: the first 16 bytes of the token's hash.
     pub mark: [u8; 16],
     pub token_hash: Sha256,
 }
 
-/// The most entries of a page, whatever is asked for.
+/// Maximum entries per page, regardless of the requested limit.
 pub const MAX_PAGE: usize = 1000;
 
 /// A page of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     pub stats: Vec<Stat>,
-    /// Where the next page starts. A page may be empty and still have a next one: what one page reads is bounded.
+    /// The cursor of the next page. A page may be empty and still have a successor, because the reads per page are
+    /// bounded.
     pub next: Option<String>,
 }
 
-/// A lock that its holder sees.
+/// A lock as shown to its holder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeldLock {
     pub file_id: FileId,
@@ -173,15 +174,15 @@ pub enum AccessMode {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessDecision {
     pub allowed: bool,
-    /// A sentence.
+    /// A human-readable explanation.
     pub reason: String,
-    /// Nothing for a directory, and where the user must not know.
+    /// `None` for a directory, or if the user may not see the version.
     pub version: Option<Version>,
-    /// The fence of the last lock on the file, 0 where there never was one.
+    /// The fencing token of the file's latest lock; 0 if it was never locked.
     pub fence: Fence,
 }
 
-/// The ring and the servers, in it or not.
+/// The ring's order and all file servers, including those outside the ring.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ring {
     pub copies: u32,

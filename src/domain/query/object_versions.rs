@@ -65,7 +65,7 @@ pub(super) fn is_versioned(store: &dyn ReadStore, reached: &Reached) -> Result<b
     Ok(rules::history(store, reached.directories())?.is_some())
 }
 
-/// For a listing of the bucket of an S3 request.
+/// Checks that an S3 request may list the old versions in its bucket.
 pub(super) fn check_history(store: &dyn ReadStore, access: Access) -> Result<(), Stop> {
     check_history_in(store, access, store.scope().and_then(|scope| Some((scope.user, scope.authorized_in?))))
 }

@@ -1,4 +1,4 @@
-//! Files by keys, as stores of objects list them: in the order of the bytes of whole paths.
+//! S3 object listings, in the byte order of full keys.
 //!
 //! A listing of objects never reads `DeletedNames`, so deleted keys cost it nothing. A listing of versions is the same walk
 //! with those names merged in.
@@ -18,20 +18,20 @@ use crate::tables;
 use crate::terms::{FileRef, PathRef};
 use crate::{FilePath, ReadStore, RejectionKind, UserId, Version};
 
-/// What is to be listed of a directory.
+/// The parameters of an object listing.
 #[derive(Clone, Debug, Default)]
 pub struct Wanted {
-    /// What the keys begin with.
+    /// Only keys with this prefix are listed.
     pub prefix: String,
-    /// Keys that have it behind the prefix are told together, by what they have up to there.
+    /// Keys that contain the delimiter after the prefix are grouped into a common prefix that ends with it.
     pub delimiter: Option<String>,
-    /// Nothing up to this text is told. It need not be a key.
+    /// The listing starts after this string, which need not be a key.
     pub after: String,
-    /// How many objects and groups there are at most.
+    /// Maximum number of objects and common prefixes together.
     pub limit: usize,
 }
 
-/// A file, or a directory that somebody has asked for, whose key ends in a slash.
+/// A file, or an explicitly created directory, whose key ends in a slash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Object {
     pub key: String,
@@ -41,9 +41,10 @@ pub struct Object {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObjectPage {
     pub objects: Vec<Object>,
-    /// What groups of keys begin with.
+    /// The common prefixes.
     pub groups: Vec<String>,
-    /// Behind which the next page starts. A page may be empty and still have a next one: what one page reads is bounded.
+    /// The key after which the next page starts. A page may be empty and still have a successor, because its reads are
+    /// bounded.
     pub next: Option<String>,
 }
 
@@ -71,8 +72,8 @@ pub fn objects(store: &dyn ReadStore, user: UserId, directory: &PathRef, wanted:
     }))
 }
 
-/// The versions of the objects in a bucket. With `after`, the page starts with the older versions of the key `wanted.after`.
-/// In a bucket without versioning each object has one version.
+/// The versions of the objects in a bucket. With `after`, the page starts with the older versions of the key
+/// `query.after`. In a bucket without versioning each object has one version.
 ///
 /// # Errors
 /// When the storage fails.
@@ -140,7 +141,7 @@ struct Search<'a> {
     user: UserId,
     receiver: Receiver,
     wanted: &'a Wanted,
-    /// `wanted.after` in its stored form. Positions are compared in that form, because it is the order of the walk.
+    /// `query.after` in its stored form. Positions are compared in that form, because it is the order of the walk.
     after: String,
     limit: usize,
     /// Old versions and deleted names are listed too.
@@ -148,12 +149,12 @@ struct Search<'a> {
     describer: Describer<'a>,
     page: ObjectVersionPage,
     levels: Vec<Level>,
-    /// All up to this text was told, or is not to be.
+    /// Every key up to this one has been listed or skipped.
     last: String,
 }
 
 impl Search<'_> {
-    /// Lists the versions of the key `wanted.after` that are older than `after`. Returns whether they all fitted.
+    /// Lists the versions of the key `query.after` that are older than `after`. Returns whether they all fitted.
     fn resume(&mut self, directory: &PathRef, after: VersionId) -> Result<bool, Stop> {
         let key = &self.wanted.after;
         let Some(at) = path_of(directory, &self.after).filter(|_| self.may_enter(key)) else { return Ok(true) };
@@ -170,7 +171,7 @@ impl Search<'_> {
         self.add_versions(key, &reached.entry, stat, below)
     }
 
-    /// Goes to the directory that the prefix leads to, and there to what comes behind `after`.
+    /// Positions the walk in the directory of the prefix, at the first key that follows `after`.
     fn begin(&mut self, mut top: Top, directory: &PathRef) -> Result<(), Stop> {
         let wanted = self.wanted;
         let (above, mut prefix) = wanted.prefix.split_at(wanted.prefix.rfind('/').map_or(0, |slash| slash + 1));
@@ -194,7 +195,7 @@ impl Search<'_> {
         let mut level = self.level(top, above.to_owned(), prefix)?;
         loop {
             let inside = if after.is_empty() { None } else { level.pass(self.store, prefix, after)? };
-            // What is told together was told with the first of it.
+            // A common prefix was already listed with its first key.
             let inside = inside.filter(|(entry, _)| self.may_enter(&level.key_of(&entry.name)));
             let below = inside.map(|(entry, rest)| Ok::<_, Stop>((self.below(&level, &entry)?, rest))).transpose()?;
             self.levels.push(level);
@@ -244,7 +245,7 @@ impl Search<'_> {
         directory_key.starts_with(&self.wanted.prefix) && self.group(directory_key).is_none()
     }
 
-    /// With which others a key is told.
+    /// The common prefix into which a key is grouped, if any.
     fn group(&self, key: &str) -> Option<String> {
         let delimiter = self.wanted.delimiter.as_deref().filter(|delimiter| !delimiter.is_empty())?;
         let at = self.wanted.prefix.len();
@@ -286,7 +287,7 @@ impl Search<'_> {
                     if !key.starts_with(&self.wanted.prefix) {
                         continue;
                     }
-                    // There is something in it, and all of that is told together: nobody looks into it.
+                    // The directory has at least one key, and all its keys share a common prefix, so it is not entered.
                     if let Some(group) = self.group(&key) {
                         if self.tell_group(key, group) {
                             continue;
@@ -312,7 +313,7 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Puts an object on the page, or the group that it is in. Answers whether there was room for it.
+    /// Adds an object, or its common prefix, to the page. Returns whether it fitted.
     fn tell(&mut self, key: String, entry: &Entry, path: Vec<String>, access: Access) -> Result<bool, Stop> {
         if *stored_key(&key) <= *self.after {
             return Ok(true);
@@ -320,7 +321,7 @@ impl Search<'_> {
         if let Some(group) = self.group(&key) {
             return Ok(self.tell_group(key, group));
         }
-        // What no path can name is shown by no list.
+        // Listings omit entries whose path exceeds the limits.
         let Some(path) = FilePath::from_components(path) else { return Ok(true) };
         if !self.has_room() {
             return Ok(false);
@@ -369,7 +370,7 @@ impl Search<'_> {
         true
     }
 
-    /// Ends the page where it is full.
+    /// Whether another item fits. If not, ends the page.
     fn has_room(&mut self) -> bool {
         let full = self.listed() >= self.limit;
         if full {

@@ -1,4 +1,4 @@
-//! Uploads in parts, and the extents of what is made of pieces.
+//! Queries for multipart uploads and for the extents of multipart files.
 
 use std::ops::Range;
 
@@ -17,7 +17,7 @@ use crate::{Command, ContentId, ExtentAt, Fault, ReadStore, RejectionKind, Sha25
 /// Parts that are read at once.
 const PAGE: usize = 1000;
 
-/// A page of the parts of an upload that are no pieces yet, in the order of their numbers.
+/// A page of an upload's parts that have not become pieces yet, sorted by number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartPage {
     pub upload: PartsStat,
@@ -55,7 +55,7 @@ pub fn parts(
     }))
 }
 
-/// Those whose numbers are higher than `after`.
+/// The parts of an upload whose numbers are higher than `after`.
 ///
 /// # Errors
 /// When the storage fails.
@@ -75,7 +75,7 @@ fn part_page(store: &dyn ReadStore, user: UserId, id: ContentId, after: u32, lim
     Ok(PartPage { upload, parts, next })
 }
 
-/// The rejection that a part would get now, before any byte is moved; otherwise how many bytes its user has room for.
+/// Checks a part before any data is transferred, and returns the user's remaining quota in bytes.
 ///
 /// # Errors
 /// When the storage fails.
@@ -87,26 +87,26 @@ fn find_room(store: &dyn ReadStore, user: UserId, id: ContentId, number: u32, by
     let (_, parts) = rules::known_parts(store, user, id)?;
     rules::check_open_for(&parts, number)?;
     let (mut usage, policy) = (tables::usage(store, user)?, tables::policy(store)?);
-    // What is there makes room for what comes.
+    // Replacing a part frees its bytes.
     usage.bytes = usage.bytes.saturating_sub(tables::part(store, id, number)?.map_or(0, |part| part.size));
     rules::check_room(&usage, &policy, bytes, 0)?;
     Ok(rules::room(&usage, &policy))
 }
 
-/// What a list of parts comes to.
+/// The result of validating the list of parts that completes an upload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Judged {
-    /// As of which the list was judged.
+    /// The revision of the upload against which the list was validated.
     pub revision: u64,
-    /// Of the whole.
+    /// The total size in bytes.
     pub size: u64,
     pub pieces: u64,
-    /// What is still to become pieces.
+    /// The parts that have not become pieces yet.
     pub left: Vec<NewPiece>,
 }
 
-/// Judges a list of parts, numbers and digests, by all that have come. `digest` is the list's own. Of an upload that is being
-/// completed with this list already it says what is left to do.
+/// Validates a list of part numbers and digests against the uploaded parts. `digest` is the digest of the list. If the
+/// upload is already being completed with this list, returns the remaining work.
 ///
 /// # Errors
 /// When the storage fails.
@@ -164,7 +164,7 @@ fn judge(
     Ok(judged)
 }
 
-/// What the completion of an upload with this list has come to, as long as outcomes are remembered.
+/// The file that resulted from completing an upload with this list, while the idempotency record exists.
 ///
 /// # Errors
 /// When the storage fails.
@@ -198,7 +198,7 @@ pub(super) fn completed_file(
         attributes: None,
     };
     match idempotency::answer(store, user, done, &Command::FinishUpload(finish))? {
-        // A program hears of it for as long as it may see the file.
+        // An access key gets the result only while it may see the file.
         Ok(Outcome::Stat(stat)) if store.scope().is_some() => {
             Ok(settle(rules::reach_id(store, user, stat.file_id))?.ok().map(|_| *stat))
         }
@@ -207,18 +207,18 @@ pub(super) fn completed_file(
     }
 }
 
-/// One part of a file that came in parts, as its client has sent it.
+/// One part of a multipart file, as the client uploaded it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PieceStat {
-    /// From 1 on, in the order of the file.
+    /// The position in the file, starting at 1.
     pub number: u32,
-    /// Those of the file that it has.
+    /// The part's byte range in the file.
     pub bytes: Range<u64>,
     pub checksum: Option<Checksum>,
 }
 
-/// At most `limit` of the parts that a file was made of, behind the number `after`, and the content that they are of. None
-/// where it is not known to have come in parts.
+/// A file's content id and at most `limit` of its parts, after the number `after`. The list is empty unless the content
+/// is stored as pieces.
 ///
 /// # Errors
 /// When the storage fails.
@@ -284,7 +284,7 @@ fn find_pieces(
     Ok((id, found))
 }
 
-/// At most `limit` extents of a content of pieces, from the one with the byte `offset` on.
+/// At most `limit` extents of a multipart content, starting with the one that contains `offset`.
 pub(super) fn extents_of_pieces(
     store: &dyn ReadStore,
     id: ContentId,

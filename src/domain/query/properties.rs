@@ -1,4 +1,4 @@
-//! What users say of an entry, by names of their own.
+//! Queries for the user-defined properties of entries.
 
 use super::Asked;
 use crate::rows::Property;
@@ -15,7 +15,7 @@ pub struct PropertyList {
     pub properties: Vec<Property>,
 }
 
-/// The properties of a file or a directory, for who may read it.
+/// The properties of a file or directory that the user may read.
 ///
 /// # Errors
 /// When the storage fails.

@@ -1,4 +1,4 @@
-//! For how long directories keep what is below them.
+//! Queries for how long old versions and deleted entries are retained.
 
 use super::Asked;
 use crate::rows::Retention;
@@ -7,14 +7,14 @@ use crate::stop::{Stop, settle};
 use crate::terms::FileRef;
 use crate::{FileId, FilePath, ReadStore, UserId, tables};
 
-/// What a directory says of itself, and what counts.
+/// An entry's own and effective retention settings.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RetentionStat {
     pub file_id: FileId,
     pub path: FilePath,
-    /// Of a directory; a file has nothing of its own.
+    /// A directory's own settings. Empty for a file.
     pub own: Retention,
-    /// For a file, or for what is in a directory.
+    /// This field and the next two are the effective values for a file, or for a directory's children.
     pub versions_keep: u32,
     pub versions_ms: u64,
     pub trash_ms: u64,
@@ -27,7 +27,7 @@ impl RetentionStat {
     }
 }
 
-/// What counts for a file, or for what is in a directory.
+/// The retention settings of a file, or of a directory's children.
 ///
 /// # Errors
 /// When the storage fails.
@@ -47,8 +47,7 @@ fn stat(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Retention
     Ok(RetentionStat { file_id, path: reached.path, own, versions_keep, versions_ms, trash_ms })
 }
 
-/// The directories of a user's tree that have values of their own, in the order of their paths. What is in the trash is not
-/// among them.
+/// The directories of a user's tree that have their own retention settings, sorted by path. The trash is excluded.
 ///
 /// # Errors
 /// When the storage fails.

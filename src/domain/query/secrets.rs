@@ -1,10 +1,10 @@
-//! Where the cluster's secrets stand.
+//! Queries for the data key and the rotation of the cluster secret.
 
 use crate::command::MOST_ENDED;
 use crate::rows::{Rotation, WrappedKey};
 use crate::{Fault, ReadStore, UserId, tables};
 
-/// The data key, as it is stored; nothing in a new cluster.
+/// The wrapped data key; `None` in a new cluster.
 ///
 /// # Errors
 /// When the storage fails.
@@ -12,7 +12,7 @@ pub fn data_key(store: &dyn ReadStore) -> Result<Option<WrappedKey>, Fault> {
     tables::data_key(store)
 }
 
-/// Nothing while the cluster secret is not being changed.
+/// The rotation of the cluster secret that is in progress, if any.
 ///
 /// # Errors
 /// When the storage fails.
@@ -20,7 +20,7 @@ pub fn rotation(store: &dyn ReadStore) -> Result<Option<Rotation>, Fault> {
     tables::rotation(store)
 }
 
-/// The next accounts, from an id on, as many as one [`EndCredentials`](crate::command::EndCredentials) takes.
+/// The accounts starting at the id `from`, as many as one [`EndCredentials`](crate::command::EndCredentials) accepts.
 ///
 /// # Errors
 /// When the storage fails.

@@ -1,4 +1,4 @@
-//! Who was given what: of one entry, for its owner, and of all that others have given to one user.
+//! Queries for the shares of an entry, and for those that a user has granted or received.
 
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
@@ -8,37 +8,37 @@ use crate::stop::{Stop, require, settle};
 use crate::terms::FileRef;
 use crate::{Fault, FileId, FilePath, GroupId, Permission, ReadStore, RejectionKind, UserId, tables};
 
-/// Grants that one look reads, of the user and of each group.
+/// Grants per scan, for the user and for each group.
 const LOOK: usize = 64;
 
-/// What one user, or group, may do with an entry, because it or a directory above it was shared.
+/// A user's or group's permission on an entry, from a share of the entry or of an ancestor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShareStat {
-    /// A group's name, where it was shared with one.
+    /// The name of the user or group.
     pub username: String,
     pub group: bool,
     pub permission: Permission,
-    /// What was shared.
+    /// The shared entry.
     pub file_id: FileId,
     pub path: FilePath,
-    /// The user has not accepted it yet.
+    /// The user has not accepted the share yet.
     pub waits: bool,
 }
 
-/// What a stranger has shared with a user who has not answered yet.
+/// A share that its recipient has neither accepted nor declined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitingShare {
     pub file_id: FileId,
-    /// Who shares it: a username.
+    /// The owner's username.
     pub owner: String,
-    /// The last part of its path; empty for all that the owner has.
+    /// The last path component; empty for the owner's root.
     pub name: String,
-    /// Of a file, in bytes.
+    /// The size in bytes; `None` for a directory.
     pub size: Option<u64>,
     pub permission: Permission,
 }
 
-/// Who has access to an entry: by a grant on itself first, then by those on the directories above it. At most a thousand.
+/// The grants on an entry, followed by those on its ancestors. At most 1,000.
 ///
 /// # Errors
 /// When the storage fails.
@@ -94,7 +94,7 @@ pub struct GivenShare {
     pub with: Vec<String>,
 }
 
-/// A page of [`given_shares`]. It may be empty and still have a successor.
+/// A page of a user's outgoing shares. It may be empty and still have a successor.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct GivenPage {
@@ -124,7 +124,7 @@ fn given_page(store: &Budget<'_>, user: UserId, mut from: FileId) -> Result<Give
         if tables::entry(store, file_id)?.is_none_or(|entry| entry.owner != user) {
             continue;
         }
-        // An entry in the trash keeps its grants, and nobody reaches it.
+        // An entry in the trash keeps its grants, but is inaccessible.
         let Ok(reached) = settle(rules::trace(store, user, file_id))? else { continue };
         let mut with = Vec::new();
         for grantee in tables::grantees(store, file_id, LOOK)? {
@@ -135,7 +135,7 @@ fn given_page(store: &Budget<'_>, user: UserId, mut from: FileId) -> Result<Give
     Ok(page)
 }
 
-/// What waits until a user has accepted it, by its ids; a thousand at most.
+/// The shares that await the user's acceptance, sorted by file id. At most 1,000.
 ///
 /// # Errors
 /// When the storage fails.
@@ -148,7 +148,7 @@ fn unanswered(store: &dyn ReadStore, user: UserId) -> Result<Vec<WaitingShare>, 
     let (mut names, mut found) = (Describer::new(store), Vec::new());
     for grant in tables::grants_of(store, user, FileId(0), MAX_PAGE)?.into_iter().filter(|grant| grant.waits) {
         let Some(entry) = tables::entry(store, grant.file_id)? else { continue };
-        // What its owner has put into the trash is offered no more.
+        // An entry in the trash is no longer offered.
         if settle(rules::trace(store, entry.owner, grant.file_id))?.is_err() {
             continue;
         }
@@ -163,8 +163,7 @@ fn unanswered(store: &dyn ReadStore, user: UserId) -> Result<Vec<WaitingShare>, 
     Ok(found)
 }
 
-/// What others have shared with a user, by the ids of what was shared. What is below something that was shared as well is
-/// not shown by itself.
+/// The entries that others have shared with a user, sorted by id. An entry below another shared entry is omitted.
 ///
 /// # Errors
 /// When the storage fails.
@@ -194,7 +193,7 @@ fn received(store: &Budget<'_>, user: UserId, cursor: Option<&str>, limit: usize
                 return Ok(page);
             }
             from = FileId(file.0.saturating_add(1));
-            // What waits in the trash is not reached, and who shares with an own group receives nothing.
+            // Skip entries in the trash, and the user's own entries that are shared with one of the user's groups.
             let Ok((reached, _)) = settle(rules::reach_or_pass(store, user, &FileRef::Id(file)))? else { continue };
             if reached.inherited.is_none() && reached.entry.owner != user {
                 page.stats.push(describer.stat(&reached.entry, reached.path, reached.access)?);

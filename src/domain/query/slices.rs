@@ -69,7 +69,7 @@ pub struct PatchedStat {
     pub current: Option<(UserId, ContentStat)>,
 }
 
-/// At most `limit` such files, from the id `from` on.
+/// At most `limit` files that may need compaction or a digest, starting at the id `from`.
 ///
 /// # Errors
 /// When the storage fails.

@@ -1,4 +1,4 @@
-//! Inventories and upkeep, over small clusters in memory.
+//! Inventory and maintenance queries on small in-memory clusters.
 
 mod cost;
 mod object_versions;
@@ -60,7 +60,7 @@ impl Stage {
         }));
     }
 
-    /// A file of ada's whose blob and copies have the id `id`.
+    /// Writes a file as Ada. Its blob and copies have the id `id`.
     fn write(&mut self, id: u128, servers: [u64; 2]) -> FileId {
         let received_at = ClusterTime(self.now);
         let receipt =
@@ -264,7 +264,7 @@ fn files_at_risk_come_with_the_fewest_copies_first_and_named_for_their_readers()
     assert_eq!((bobs.len(), named(&bobs)), (3, vec!["ada:/2".to_owned()]));
 }
 
-/// What a file server holds is compared at the cost of one number.
+/// A single checksum is enough to compare a file server's copies with the index.
 #[test]
 fn a_sum_agrees_where_all_that_is_named_or_still_to_be_deleted_is_there_and_nothing_else() {
     let mut stage = Stage::new();
@@ -288,7 +288,7 @@ fn a_sum_agrees_where_all_that_is_named_or_still_to_be_deleted_is_there_and_noth
     {
         assert!(!agrees(&stage, all, other), "{other:?}");
     }
-    // What nobody names is on the disk until it is deleted.
+    // An unreferenced copy stays on the disk until it is deleted.
     let copies = vec![at(7, 7)];
     stage.run(Command::Condemn(command::Condemn { copies: copies.clone() }));
     assert!(agrees(&stage, all, &[(1, 1), (2, 2), (3, 3), (4, 4), (7, 7)]));

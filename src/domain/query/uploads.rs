@@ -1,4 +1,4 @@
-//! Uploads under way, and the extents of what is read.
+//! Queries for unfinished uploads and for the extents of contents.
 
 use super::budget::Budget;
 use super::cursor::{Cursor, Paged};
@@ -12,12 +12,12 @@ use crate::tables;
 use crate::terms::{FileRef, Purpose};
 use crate::{ContentId, ExtentAt, Fault, ReadStore, RejectionKind, ServerId, UserId, idempotency};
 
-/// An upload as whoever sends it sees it.
+/// An upload as its user sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadStat {
     pub upload_id: ContentId,
     pub upload: Upload,
-    /// How many bytes its extents, or its parts, have.
+    /// The total size of its extents or parts, in bytes.
     pub size: u64,
     pub extents: u64,
 }
@@ -41,7 +41,7 @@ pub fn upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Asked<Uploa
     settle(find_upload(store, user, id))
 }
 
-/// Whether a user has begun an upload of that id, in order or in parts, that has not come to its end.
+/// Checks that the user has an unfinished sequential or multipart upload with this id.
 ///
 /// # Errors
 /// When the storage fails.
@@ -87,7 +87,7 @@ fn described(store: &dyn ReadStore, upload_id: ContentId, upload: Upload) -> Res
     Ok(UploadStat { upload_id, upload, size, extents })
 }
 
-/// What a user has begun to send, in no particular order.
+/// A user's unfinished uploads, in no particular order.
 ///
 /// # Errors
 /// When the storage fails.
@@ -135,12 +135,12 @@ fn upload_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit:
 pub struct ExtentStat {
     pub offset: u64,
     pub extent: Extent,
-    /// The servers whose copies count, in the order of the extent.
+    /// The servers with a valid copy, in the order of the extent's replicas.
     pub counted: Vec<ServerId>,
 }
 
-/// At most `limit` extents of a content, from the one with the byte `offset` on; dead ones too, since whoever began to read
-/// a content reads it to its end. Nothing where the content is gone.
+/// At most `limit` extents of a content, starting with the one that contains `offset`. Dead contents are included, so
+/// that a read in progress can finish. Empty if the content has been reaped.
 ///
 /// # Errors
 /// When the storage fails.
@@ -165,7 +165,8 @@ pub fn extents(store: &dyn ReadStore, id: ContentId, offset: u64, limit: usize) 
         .collect()
 }
 
-/// How often copies may have stopped counting: who has looked at extents says so when they are named.
+/// The counter of events that may have invalidated copies. A node that has checked an upload's extents passes it to the
+/// commit, which is rejected if the counter has changed.
 ///
 /// # Errors
 /// When the storage fails.
@@ -173,14 +174,14 @@ pub fn losses(store: &dyn ReadStore) -> Result<u64, Fault> {
     tables::losses(store)
 }
 
-/// A page of the extents of a file, for people and tools to see.
+/// A page of a file's extents, for diagnostics.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExtentPage {
     pub extents: Vec<ExtentStat>,
     pub next: Option<String>,
 }
 
-/// Where the bytes of a file are, extent by extent.
+/// Lists a file's extents and the locations of their copies.
 ///
 /// # Errors
 /// When the storage fails.

@@ -1,4 +1,4 @@
-//! What files were, what waits in the trash, and how much of it there is.
+//! Queries for old versions, the trash and quota usage.
 
 use super::cursor::{Cursor, Paged};
 use super::object_versions::{check_file_history, no_version};
@@ -15,12 +15,12 @@ use crate::{ClusterTime, Fault, FileId, FilePath, ReadStore, RejectionKind, Sha2
 /// 9999-01-01. Released clients take a version without a date for the current one.
 const INDEFINITELY: WallTime = WallTime(253_370_764_800_000);
 
-/// One state of a file.
+/// One version of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionStat {
     pub version: Version,
     pub size: u64,
-    /// Nothing where the bytes came in parts.
+    /// `None` if the digest is unknown, as after a multipart upload.
     pub sha256: Option<Sha256>,
     pub content_type: String,
     /// A username.
@@ -37,13 +37,13 @@ pub struct VersionPage {
     pub next: Option<String>,
 }
 
-/// What was deleted and can be had back.
+/// An entry in the trash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrashStat {
     pub file_id: FileId,
-    /// Where it was.
+    /// The path from which the entry was deleted.
     pub path: FilePath,
-    /// Of a file; nothing for a directory.
+    /// The size in bytes; `None` for a directory.
     pub size: Option<u64>,
     /// A username.
     pub deleted_by: String,
@@ -53,12 +53,12 @@ pub struct TrashStat {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrashPage {
-    /// What was deleted first comes first.
+    /// In order of deletion, oldest first.
     pub entries: Vec<TrashStat>,
     pub next: Option<String>,
 }
 
-/// What a user has, and may have; 0 for any number.
+/// A user's usage and quota. A limit of 0 means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct UsageStat {
     pub bytes: u64,
@@ -67,7 +67,8 @@ pub struct UsageStat {
     pub max_files: u64,
 }
 
-/// A file that its user may change: older versions may hold what a reader was not meant to see.
+/// Resolves a file and checks that the user may read its history. Old versions may hold data that a reader was not
+/// meant to see.
 fn history(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<(Reached, File), Stop> {
     let reached = rules::reach(store, user, file)?;
     let Some(file) = reached.entry.file().cloned() else {
@@ -150,7 +151,7 @@ pub fn stat_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version
 
 fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Version) -> Result<Stat, Stop> {
     let mut names = Describer::new(store);
-    // Whoever may read the file may name what it is now.
+    // Read access is enough to request the current version by its number.
     let reached = rules::reach(store, user, file)?;
     let is_current = reached.entry.file().is_some_and(|file| file.current.version == version);
     let mut stat = names.stat(&reached.entry, reached.path, reached.access)?;
@@ -165,7 +166,7 @@ fn find_version(store: &dyn ReadStore, user: UserId, file: &FileRef, version: Ve
     Ok(stat)
 }
 
-/// What a user has deleted, or others in the user's tree.
+/// The entries in a user's trash, including those that others deleted from the user's tree.
 ///
 /// # Errors
 /// When the storage fails.
@@ -201,7 +202,7 @@ fn trash_page(store: &dyn ReadStore, user: UserId, cursor: Option<&str>, limit: 
     Ok(page)
 }
 
-/// What a user has, and may have.
+/// A user's usage and quota.
 ///
 /// # Errors
 /// When the storage fails.

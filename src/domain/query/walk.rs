@@ -1,5 +1,5 @@
-//! Walks a subtree in path order, from any place in it. By default it yields only files and reads only `Names`, so that
-//! directories without files cost nothing.
+//! Walks a subtree in path order, from any position in it. By default it yields only files and reads only `Names`, so
+//! that directories without files cost nothing.
 
 use std::collections::VecDeque;
 
@@ -12,10 +12,10 @@ use crate::rules::{self, Receiver};
 use crate::tables::keys;
 use crate::{Fault, FileId, FilePath, ReadStore, UserId, tables};
 
-/// Names that one look into a directory reads at most.
+/// Maximum number of names per scan of a directory.
 const LOOK: usize = 256;
 
-/// What a walk comes to next.
+/// The result of one step of a walk.
 pub(super) enum Step {
     /// An entry, and the user's permission on it.
     Entry(Box<Entry>, FilePath, Access),
@@ -24,7 +24,7 @@ pub(super) enum Step {
     End,
 }
 
-/// A directory on the way, and what is left to be seen in it.
+/// An open directory of the walk, with its remaining children.
 struct Level {
     directory: FileId,
     access: Access,
@@ -34,7 +34,7 @@ struct Level {
 }
 
 impl Level {
-    /// What comes after `name` in a directory, or all of it.
+    /// Starts after the name `after`, or at the directory's first child.
     fn new(directory: FileId, access: Access, after: Option<&String>) -> Self {
         let from = match after {
             Some(name) => keys::after(&keys::name(directory, name)),
@@ -56,26 +56,25 @@ impl Level {
     }
 }
 
-/// A walk below one directory, depth first: what is in a directory comes before what follows the directory. Paths are
-/// in order when they are compared component by component.
+/// A depth-first walk below one directory. Paths are yielded in order, compared component by component.
 pub(super) struct Walk<'a> {
     store: &'a dyn ReadStore,
     hidden: HiddenFolders<'a>,
-    /// The top-level directory of the current place.
+    /// The top-level directory of the current position.
     bucket: Option<FileId>,
     receiver: Receiver,
     /// The path of the directory that the walk started in.
     base: Vec<String>,
     levels: Vec<Level>,
-    /// The way from `base` to what was seen last: as many components as there are levels, or one less before a level
-    /// has been looked into.
+    /// The path of the last visited entry, relative to `base`. It has one component per level, or one fewer until the
+    /// last level is read.
     place: Vec<String>,
     with_directories: bool,
 }
 
 impl<'a> Walk<'a> {
-    /// Walks what is below `directory`, at the path `base`, comes after the relative path `after` and starts with
-    /// `prefix` in its first component. `after` need not be there any more.
+    /// Walks the entries below `directory`, whose path is `base`, that follow the relative path `after` and whose first
+    /// component starts with `prefix`. `after` need not exist any more.
     pub(super) fn new(
         store: &'a Budget<'a>,
         user: UserId,
@@ -85,7 +84,7 @@ impl<'a> Walk<'a> {
         prefix: &str,
         after: &[String],
     ) -> Result<Self, Fault> {
-        // A place outside of what the prefix admits comes from another search.
+        // A cursor that does not match the prefix comes from another search.
         let after = if after.first().is_some_and(|name| name.starts_with(prefix)) { after } else { &[] };
         let receiver = Receiver::new(user);
         let mut bucket = None;
@@ -142,7 +141,7 @@ impl<'a> Walk<'a> {
         Self { with_directories: true, ..self }
     }
 
-    /// The way from the walk's directory to what was seen last.
+    /// The path of the last visited entry, relative to the starting directory.
     pub(super) fn place(&self) -> &[String] {
         &self.place
     }
@@ -168,7 +167,7 @@ impl<'a> Walk<'a> {
                 return Ok(Step::Other);
             }
             let path = self.base.iter().chain(&self.place).cloned().collect();
-            // What no path can name is shown by no list.
+            // Listings omit entries whose path exceeds the limits.
             let Some(path) = FilePath::from_components(path) else { return Ok(Step::Other) };
             if entry.is_directory() {
                 self.levels.push(Level::new(id, access, None));
@@ -177,7 +176,7 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Whether a bucket policy forbids listing the directory at the current place.
+    /// Whether a bucket policy forbids listing the directory at the current position.
     fn is_hidden(&mut self, directory: &Entry) -> Result<bool, Fault> {
         let path = [&self.base[..], &self.place].concat();
         if path.len() == 1 {

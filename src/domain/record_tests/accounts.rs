@@ -1,11 +1,11 @@
-//! Of accounts: signups, invitations.
+//! Accounts, signups and invitations.
 
 use super::*;
 use crate::AccessKey;
 use crate::rows::{AuditRow, AuditState, Identity, Invite, LinkTerms, NO_PASSWORD, OneTimeCode, ProgramKey, Removal};
 use crate::terms::{Admission, PasswordProof, SignupMode};
 
-/// As it was before it was told from where it was opened.
+/// A session in the older format, without details of the client.
 pub(super) fn session() -> Token {
     Token {
         user: UserId(1),

@@ -1,4 +1,4 @@
-//! What is remembered of operations.
+//! Idempotency records.
 
 use super::*;
 use crate::rows::{Done, Kept, KeptContent, KeptEntry, KeptLock, KeptPlace, ToldContent};

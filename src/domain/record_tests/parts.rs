@@ -1,4 +1,4 @@
-//! Uploads in parts, and contents of pieces.
+//! Multipart uploads, and contents that consist of pieces.
 
 use super::*;
 use crate::attributes::{Algorithm, Checksum};

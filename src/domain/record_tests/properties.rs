@@ -1,4 +1,4 @@
-//! What users say of an entry.
+//! User-defined properties of entries.
 
 use super::*;
 use crate::rows::{Property, PropertyRow, PropertySum};

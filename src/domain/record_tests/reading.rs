@@ -1,11 +1,11 @@
-//! What is read, what is not, and who else reads it.
+//! Decoding: accepted and rejected input, and compatibility with other protobuf implementations.
 
 use super::*;
 use crate::record::ENVELOPE;
 
 #[test]
 fn what_is_not_known_is_a_fault() {
-    // A proposal whose command has a tag of the future.
+    // A proposal whose command has a tag from a future version.
     let mut unknown = Writer::new(vec![ENVELOPE]);
     write_present(&vec![1_u8, 2], 500, &mut unknown);
     let unknown = unknown.finish().0;
@@ -51,14 +51,14 @@ fn what_is_not_spelled_as_it_is_written_is_a_fault() {
         let bytes = hex::decode(bytes).expect("it is hexadecimal");
         assert!(Children::from_bytes(&bytes).is_err(), "{what}");
     }
-    // Of other kinds of values.
+    // Other value types.
     assert!(Hold::from_bytes(&hex::decode("010801100218").expect("hexadecimal")).is_err(), "half a field");
     assert!(User::from_bytes(&hex::decode("01080112020aff2007").expect("hexadecimal")).is_err(), "no text");
     assert!(GrantRow::from_bytes(&hex::decode("010803").expect("hexadecimal")).is_err(), "no such permission");
     assert!(RingOrder::from_bytes(&hex::decode("010a00").expect("hexadecimal")).is_err(), "an empty list");
 }
 
-/// What a stranger's program declares for a row of ours: `prost`'s derive reads our bytes, and writes them.
+/// The `Lock` row as a third-party program would declare it. `prost` must decode and encode the same bytes.
 #[derive(Clone, PartialEq, prost::Message)]
 struct LockOfAStranger {
     #[prost(uint64, tag = "1")]
@@ -145,13 +145,13 @@ fn the_rise_of_a_schema_is_framed_by_where_it_goes() {
 }
 
 proptest::proptest! {
-    /// Whatever comes over the network or from a disk: an answer or a fault, no panic.
+    /// Arbitrary bytes from the network or a disk yield a value or a fault, never a panic.
     #[test]
     fn any_bytes_are_read_or_refused(mut bytes in proptest::collection::vec(0..=u8::MAX, 0..80), seed in 0..40_usize) {
         LogEntry::decode(&bytes).ok();
         decode_answer(&bytes).ok();
         Entry::from_bytes(&bytes).ok();
-        // Damage in what was valid.
+        // Corrupt a valid record.
         let mut golden = Golden { lines: String::new() };
         commands(&mut golden);
         let line = golden.lines.lines().cycle().nth(seed).expect("there are lines");
@@ -161,7 +161,7 @@ proptest::proptest! {
             let place = bytes.len() % valid.len();
             valid[place] = byte;
         }
-        // One spelling for each value: what can be read is what would be written.
+        // The encoding is canonical: bytes that decode must encode to the same bytes.
         if let Ok(read) = Proposal::decode(&valid) {
             proptest::prop_assert_eq!(read.encode(), valid);
         }

@@ -1,4 +1,4 @@
-//! What directories keep otherwise than the policy says.
+//! Retention settings of directories, which override the policy.
 
 use super::*;
 use crate::rows::Retention;
@@ -56,7 +56,7 @@ pub(super) fn commands(golden: &mut Golden) {
     golden.command("restore_done.retention", done.into());
 }
 
-/// What a restore counts.
+/// The row counts of a restore.
 pub(super) fn restored(golden: &mut Golden) {
     let restore = Restore {
         backup: digest(5),

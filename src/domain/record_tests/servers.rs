@@ -1,4 +1,4 @@
-//! File servers, in all that can be the matter with them.
+//! File servers in every state.
 
 use super::Golden;
 use crate::rows::{Doubt, Recount, Server, ServerState, Tally};

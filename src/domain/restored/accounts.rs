@@ -19,7 +19,7 @@ pub(crate) fn check_user(user: &User) -> Result<(), Stop> {
     fit(is_file_id(user.root), "an account's root directory has an invalid id")
 }
 
-/// What can be told from the row alone.
+/// Validates a group without reading other rows.
 pub(crate) fn check_group(id: GroupId, group: &Group) -> Result<(), Stop> {
     rules::check_group_name(&group.name)?;
     fit((1..=MAX_ID).contains(&id.0), "a group has an invalid id")?;

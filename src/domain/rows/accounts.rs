@@ -1,4 +1,4 @@
-//! What accounts are made and kept by, beside the account itself.
+//! Rows related to accounts: invitations, identities, removals, access keys and links.
 
 use sha2::Digest as _;
 
@@ -6,7 +6,7 @@ use crate::record::declare::record;
 use crate::{AccessKey, ClusterTime, FileId, Permission, Sha256, UserId, WallTime};
 
 record! {
-    /// An invitation to make an account: its key is the SHA-256 of what was given away.
+    /// An invitation to create an account, keyed by the SHA-256 of its code.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Invite as "invitation" {
         /// The admin who made it.
@@ -16,11 +16,11 @@ record! {
     }
 }
 
-/// Stored in the place of a password's hash where there is no password: no hash is so.
+/// Replaces the password hash of an account without a password. It is never a valid hash.
 pub const NO_PASSWORD: &str = "*";
 
 record! {
-    /// What an admin gives to a user who has no password.
+    /// A code that an admin issues so that a user can set a password.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct OneTimeCode as "one-time code" {
         pub hash: Sha256 = 1,
@@ -29,27 +29,27 @@ record! {
 }
 
 record! {
-    /// Somebody as an issuer of OpenID Connect knows him or her. No two accounts have the same.
+    /// A user's identity at an OpenID Connect provider. It is unique among accounts.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Identity as "identity" {
-        /// The issuer's url, as it writes it.
+        /// The issuer URL, exactly as the provider spells it.
         pub issuer: String = 1,
-        /// `sub`: the issuer never gives it to anybody else. A name may pass from one to another.
+        /// The `sub` claim. Unlike a username, it is never reassigned.
         pub subject: String = 2,
     }
 }
 
 record! {
-    /// An account that is being removed: its key is the account.
+    /// The progress of an account's removal, keyed by the user id.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Removal as "removal of an account" {
-        /// Who gets what it had.
+        /// The user who receives the account's files.
         pub heir: UserId = 1,
-        /// What was the account's root.
+        /// The account's former root directory.
         pub root: FileId = 2,
-        /// Files that are the account's still, those that are doomed among them.
+        /// The number of files that the account still owns, including those that wait to be reaped.
         pub files: u64 = 3,
-        /// How far the walk below the root has come: a key of `Names`. Nothing before it began.
+        /// The position of the walk below the root, as a key of `Names`. `None` before the walk starts.
         pub through: Option<Vec<u8>> = 4,
         /// Everything below the root was handed over.
         pub walked: bool = 5,
@@ -57,23 +57,23 @@ record! {
 }
 
 record! {
-    /// What a program acts by for its user. Its key is the access key.
+    /// The credentials with which a program acts for a user, keyed by the access key.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct ProgramKey as "access key" {
         pub user: UserId = 1,
-        /// What its user calls it.
+        /// The name that the user gave the key.
         pub name: String = 2,
-        /// The file or directory that it is bound to, where it is bound to one. That may be gone: then it reaches nothing.
+        /// The entry to which the key is restricted, if any. If that entry is gone, the key can access nothing.
         pub bound_to: Option<FileId> = 3,
         pub permission: Permission = 4,
-        /// The secret key, which whoever has the cluster secret can read.
+        /// The encrypted secret key. Decrypting it requires the cluster secret.
         pub sealed: Vec<u8> = 5,
         pub wall_created_at: WallTime = 6,
         pub expires_at: Option<ClusterTime> = 7,
         pub wall_expires_at: Option<WallTime> = 8,
-        /// When it was used last, to the day.
+        /// The time of last use, accurate to a day.
         pub wall_seen_at: Option<WallTime> = 9,
-        /// With these it opens nothing but its link, and that only for who meets them.
+        /// If set, the key works only as a link, and only for visitors who meet these terms.
         pub terms: Option<LinkTerms> = 10,
         /// The key may change bucket settings, publish, delete versions and bypass governance.
         pub manage: bool = 11 since crate::Schema::SECOND,
@@ -109,14 +109,14 @@ impl ProgramKey {
 }
 
 record! {
-    /// What a link asks for beside its url.
+    /// The password and limits of a link.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct LinkTerms as "terms of a link" {
-        /// An argon2id hash in PHC form; nothing where it asks for no password.
+        /// An argon2id hash in PHC form; `None` if the link needs no password.
         pub password_hash: Option<String> = 1,
-        /// How many downloads it has; nothing for any number.
+        /// The download limit; `None` means unlimited.
         pub downloads: Option<u32> = 2,
-        /// How many of them are used up.
+        /// The number of downloads so far.
         pub downloaded: u32 = 3,
         /// Present for an upload link, whose visitors add files to its directory and read nothing.
         pub uploads: Option<UploadTerms> = 4 since crate::Schema::SECOND,

@@ -30,7 +30,7 @@ record! {
 }
 
 impl ClockStep {
-    /// What the wall clock reads at `now` if it makes no further step.
+    /// The wall clock's reading at `now` if it makes no further step.
     const fn reading(self, now: ClusterTime) -> u64 {
         self.wall.0.saturating_add(now.0.saturating_sub(self.at.0))
     }

@@ -1,21 +1,22 @@
-//! Contents, and the extents that they are made of. Names never reach down here, and servers never reach further up: a
-//! repair rewrites rows of this page alone, and a copy of a file is one more reference.
+//! Contents and their extents. These rows separate file names from file servers: a repair rewrites only these rows, and
+//! copying a file only adds a reference.
 
 use super::{BlobId, ContentId, FileId, Pieces, Replica, Sha256, Slices};
 use crate::record::declare::{choice, numbered, record};
 use crate::{ClusterTime, CopyId, ExtentAt, Schema, UserId};
 
 record! {
-    /// An immutable run of bytes.
+    /// An immutable sequence of bytes.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Content as "content" {
-        /// The file that it was stored for, which may be gone or name another by now: for people to see alone.
+        /// The file for which the content was stored, for reporting only. That file may be gone or have another content
+        /// by now.
         pub made_for: FileId = 1,
-        /// How many versions, uploads, parts and pieces name it.
+        /// The number of versions, uploads, parts and pieces that reference the content.
         pub refs: u64 = 2,
         pub state: ContentState = 3,
         pub layout: Layout = choice,
-        /// The upload, and so the content, of which it is a part: nothing else ever names it.
+        /// The multipart upload, and thus the content, of which this is a part. Nothing else ever references a part.
         pub part_of: Option<ContentId> = 7,
         pub counted: Option<Counted> = 9 since Schema::SECOND,
         /// When a patch or a compaction wrote it, if there was a backup before that. Otherwise 0.
@@ -25,7 +26,7 @@ record! {
 }
 
 record! {
-    /// A live content counts in a user's `Usage::patch_bytes`.
+    /// Records that a live content counts in a user's `Usage::patch_bytes`.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Counted as "count of a content" {
         pub user: UserId = 1,
@@ -45,10 +46,10 @@ record! {
 }
 
 numbered! {
-    /// Dead is for good: nothing names it any more, and nothing will.
+    /// `Dead` is permanent: the content has no references and can never get one.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum ContentState as "state of a content" {
-        /// An upload adds to it.
+        /// An upload is still appending to the content.
         Open = 1,
         Sealed = 2,
         Dead = 3,
@@ -56,14 +57,14 @@ numbered! {
 }
 
 choice! {
-    /// Where the extents are.
+    /// Where a content's extents are stored.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub enum Layout as "layout of a content" {
-        /// Here: there is one.
+        /// A single extent, stored inline.
         One(Extent) = 4,
-        /// In rows of their own.
+        /// In separate rows of `Extents`.
         Many(Run) = 5,
-        /// In those of other contents.
+        /// In other contents, one per uploaded part.
         Pieces(Pieces) = 6,
         /// In ranges of other contents, as the result of patches.
         Slices(Slices) = 8,
@@ -71,29 +72,29 @@ choice! {
 }
 
 record! {
-    /// What the extents of a content are together.
+    /// The totals over a content's extents.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Run as "run of extents" {
         pub size: u64 = 1,
-        /// Nothing where the bytes came in parts.
+        /// `None` if the digest is unknown, as after a multipart upload.
         pub sha256: Option<Sha256> = 2,
         pub extents: u64 = 3,
     }
 }
 
 record! {
-    /// One run of a content's bytes: one blob, and which copies of it there are.
+    /// A section of a content: one blob and its replicas.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Extent as "extent" {
         pub blob_id: BlobId = 1,
         pub size: u64 = 2,
         pub sha256: Sha256 = 3,
-        /// The first one is the record's primary, whether or not it counts at the moment.
+        /// The first replica is the primary, even while it is not valid.
         pub replicas: Vec<Replica> = 4,
         /// Raised by every change of `replicas`.
         pub placement_rev: u64 = 5,
-        /// How many copies counted when it came on the list of repairs, which is its place there; nothing where it is not on
-        /// the list.
+        /// The extent's priority in the repair queue: its number of valid copies when it was queued. `None` if it is
+        /// not queued.
         pub owed: Option<u32> = 6,
         /// An admin has written it off. It then has no replicas and is not queued for repair, until a copy is recorded again.
         pub lost: bool = 50 since Schema::THIRD,

@@ -4,14 +4,14 @@ use crate::record::declare::{record, single};
 use crate::{GroupId, UserId, WallTime};
 
 record! {
-    /// What can be shared with many at once. The members stand in the group's own row: they are few, change seldom, and go
-    /// with it.
+    /// A set of users with whom entries can be shared. The members are stored inline, because they are few, rarely
+    /// change, and are removed with the group.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Group as "group" {
-        /// No user is called so.
+        /// Unique among groups and users.
         pub name: String = 1,
         pub created_at: WallTime = 2,
-        /// By the ids of the users, each once.
+        /// Sorted by user id, without duplicates.
         pub members: Vec<GroupMember> = 3,
     }
 }
@@ -20,15 +20,15 @@ record! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct GroupMember as "member of a group" {
         pub user: UserId = 1,
-        /// The user says who else is in the group.
+        /// The user may change the group's membership.
         pub manager: bool = 2,
-        /// The user is in it because an issuer of logins says so, and for no longer than it does.
+        /// The membership comes from an identity provider's claim, and ends with it.
         pub by_issuer: bool = 3,
     }
 }
 
 impl Group {
-    /// Where a user stands among the members, or would.
+    /// The user's index in `members`, or the insertion point.
     pub(crate) fn place_of(&self, user: UserId) -> Result<usize, usize> {
         self.members.binary_search_by_key(&user, |member| member.user)
     }

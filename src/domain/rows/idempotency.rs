@@ -1,10 +1,10 @@
-//! What is remembered of operations.
+//! Idempotency records.
 
 use super::*;
 use crate::attributes::Attributes;
 
 record! {
-    /// The remembered outcome of an operation.
+    /// The stored result of an operation, from which retries get their response.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Done as "operation" {
         pub fingerprint: Sha256 = 1,
@@ -14,11 +14,11 @@ record! {
 }
 
 choice! {
-    /// An answer, as far as a repeat needs it. See `remembered`.
+    /// The part of a result that is needed to respond to a retry. See the `idempotency` module.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub enum Kept as "remembered outcome" {
         Whole(CommandResult) = 4,
-        /// The entry that the answer describes: what the request itself does not say of it.
+        /// The fields of the resulting entry that cannot be derived from the request.
         Entry(Box<KeptEntry>) = 5,
     }
 }
@@ -29,13 +29,13 @@ record! {
         pub file_id: FileId = 1,
         pub access: Access = 2,
         pub created_at: WallTime = 3,
-        /// Nothing where that is when it was made.
+        /// `None` if it equals `created_at`.
         pub modified_at: Option<WallTime> = 4,
-        /// Where it was, where the request names no path.
+        /// The entry's location, if the request contains no path.
         pub place: Option<KeptPlace> = 5,
-        /// Nothing for a directory.
+        /// `None` for a directory.
         pub content: Option<KeptContent> = 6,
-        /// The user's own.
+        /// The user's own lock on the entry.
         pub lock: Option<KeptLock> = 7,
     }
 }
@@ -53,13 +53,13 @@ record! {
     pub struct KeptContent as "remembered content" {
         pub version: Version = 1,
         pub content_id: ContentId = 2,
-        /// Of the replicas, in the record's order.
+        /// The servers of the replicas, in the extent's order.
         pub servers: Vec<ServerId> = 3,
-        /// Those of them that did not count.
+        /// The servers whose replicas were not valid.
         pub uncounted: Vec<ServerId> = 4,
-        /// Where the request does not bring the content.
+        /// Present if the request does not describe the content.
         pub told: Option<ToldContent> = 5,
-        /// Nothing where there is one.
+        /// The number of extents; `None` means 1.
         pub extents: Option<u64> = 6,
     }
 }

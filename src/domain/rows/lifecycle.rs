@@ -116,7 +116,7 @@ impl LifecycleDay {
 }
 
 choice! {
-    /// Something that a scan has found to be due. `apply` judges it again.
+    /// An item that a scan has found to be due. `apply` checks it again.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Expired as "expired item" {
         /// The current version of a file, which may be a delete marker.
@@ -130,7 +130,7 @@ choice! {
 }
 
 record! {
-    /// How far a pass over one bucket has come. A pass walks the tree depth first, and then the uploads.
+    /// The position of a pass over one bucket. A pass walks the tree depth first, and then the uploads.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct LifecycleCursor as "lifecycle cursor" {
         /// The open directories, from the bucket down. Empty when the tree is finished.

@@ -1,4 +1,4 @@
-//! What is to go, what keeps it, what is owed, and how far the walks have come.
+//! The rows of background work: garbage, holds, queued repairs and sweeps.
 
 use super::Replaced;
 use crate::record::Schema;
@@ -20,14 +20,14 @@ record! {
 }
 
 numbered! {
-    /// Why a file is owed a repair that no sweep would find.
+    /// Why an extent needs a repair that no sweep would find.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum RepairReason as "repair reason" {
-        /// It names another number of copies than the policy asks for: it was committed with fewer, because there were too few
-        /// servers, or could not be given what a new policy asks for when the walk for that passed it. Or its copies
-        /// share a machine although another machine could take one.
+        /// The number of copies differs from the policy: there were too few servers at the commit, or the sweep after a
+        /// policy change could not adjust it. Also used if the copies share a machine although another machine could
+        /// take one.
         ShortWrite = 1,
-        /// A copy of it failed its checksums.
+        /// A copy failed its checksums.
         BadCopy = 2,
     }
 }
@@ -41,12 +41,12 @@ record! {
 }
 
 numbered! {
-    /// A walk over all files that no counter could replace.
+    /// A background scan of all extents, for work that no counter can locate.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum SweepKind as "sweep" {
-        /// `copies` was changed: each file gets the copies that it lacks and loses those that are too many.
+        /// `copies` was changed: missing copies are added and surplus copies removed.
         Copies = 1,
-        /// Files move from servers with many to servers with few, and backups to their primaries' successors.
+        /// Rebalancing: copies move from fuller to emptier servers, and backups to their primaries' successors.
         Balance = 2,
     }
 }
@@ -56,17 +56,17 @@ impl SweepKind {
 }
 
 record! {
-    /// How far a walk has come.
+    /// The progress of a sweep.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Sweep as "sweep" {
         pub since: ClusterTime = 1,
-        /// All extents up to this one were looked at.
+        /// The last extent that was examined.
         pub through: Option<ExtentAt> = 2,
-        /// Some file could not be given what it should have: there are too few servers, or one has no room.
+        /// Some extent could not get its copies, because there are too few servers or one is full.
         pub short: bool = 3,
-        /// It rests: it was stopped, or another walk would find no more to do until a server joins.
+        /// The sweep is idle: it was stopped, or another pass would achieve nothing until a server joins.
         pub resting: bool = 4,
-        /// It was asked for again after it had begun: another one follows.
+        /// The sweep was requested again after it began, so another pass follows.
         pub again: bool = 5 since Schema::FIRST,
         /// `copies` changed before an earlier change was complete, so some files may have too many copies and others too few.
         pub mixed: bool = 6 since Schema::SECOND,
@@ -74,7 +74,7 @@ record! {
 }
 
 record! {
-    /// A claim that keeps garbage from going until it ends.
+    /// Suspends the deletion of garbage until it expires or is released.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Hold as "hold" {
         pub since: ClusterTime = 1,

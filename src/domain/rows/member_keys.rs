@@ -1,4 +1,4 @@
-//! The keys by which file servers are known.
+//! The public keys that identify file servers.
 
 use crate::record::declare::record;
 use crate::{ClusterTime, PublicKey, TokenId};
@@ -8,9 +8,9 @@ record! {
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct MemberKey as "key of a file server" {
         pub key: PublicKey = 1,
-        /// The join tokens that it came with and that have not ended: nobody else may come with them.
+        /// The unexpired join tokens that this server used. No other server may use them.
         pub used: Vec<UsedToken> = 2,
-        /// The server is no member any more. The row stays for as long as one of its tokens holds.
+        /// The server has been removed. The row stays until all its tokens have expired.
         pub removed: bool = 3,
     }
 }

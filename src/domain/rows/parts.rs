@@ -1,4 +1,4 @@
-//! Uploads in parts, and the contents of pieces that they become.
+//! Multipart uploads, and the pieces of the contents that they become.
 
 use super::{ContentId, Sha256, WallTime};
 use crate::Md5;
@@ -6,24 +6,24 @@ use crate::attributes::{Attributes, Checksum};
 use crate::record::declare::record;
 
 record! {
-    /// What the pieces of a content are together.
+    /// The totals over a content's pieces.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Pieces as "pieces" {
         pub size: u64 = 1,
         pub pieces: u64 = 2,
-        /// Of all of them.
+        /// The number of extents in all pieces.
         pub extents: u64 = 3,
     }
 }
 
 record! {
-    /// One run of a content that is made of others: one of these, whole. It is no content of pieces itself, so that no read
-    /// goes deeper.
+    /// A section of a multipart content that references another content in full. Pieces do not nest, so a read follows
+    /// only one reference.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Piece as "piece" {
         pub content_id: ContentId = 1,
         pub size: u64 = 2,
-        /// That which the part came with.
+        /// The checksum that was uploaded with the part.
         pub checksum: Option<Checksum> = 3,
     }
 }
@@ -36,16 +36,16 @@ record! {
         pub size: u64 = 2,
         pub sha256: Sha256 = 3,
         pub put_at: WallTime = 4,
-        /// Digests alone.
+        /// Contains only digests.
         pub attributes: Option<Box<Attributes>> = 5,
     }
 }
 
-/// By which digest a list names a part.
+/// The digest by which a completion request identifies a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartDigest {
     Sha256(Sha256),
-    /// Of a part that came with one.
+    /// Matches only a part that was stored with an MD5.
     Md5(Md5),
 }
 
@@ -59,26 +59,26 @@ impl Part {
 }
 
 record! {
-    /// What an upload in parts has beside what every upload has.
+    /// The additional state of a multipart upload.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Parts as "parts of an upload" {
-        /// Raised by every part that comes: whoever has looked at all of them says as of when.
+        /// Incremented by every uploaded part. A completion states the revision against which its list was validated.
         pub revision: u64 = 1,
-        /// How many there are that are no pieces yet.
+        /// The number of parts that have not become pieces yet.
         pub count: u64 = 2,
-        /// Of these and of the pieces.
+        /// The total size of the parts and pieces.
         pub bytes: u64 = 3,
         pub completing: Option<Completing> = 4,
     }
 }
 
 record! {
-    /// An upload whose parts are being put together. From here on nothing else becomes of it.
+    /// The progress of assembling an upload's parts. Once this begins, the list of parts is final.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Completing as "completion of an upload" {
-        /// Of the list of parts.
+        /// The digest of the list of parts.
         pub digest: Sha256 = 1,
-        /// How many the list has, and what they come to.
+        /// The number of listed parts, and their total size.
         pub pieces: u64 = 2,
         pub size: u64 = 3,
         /// Parts up to this number have become pieces or were left out.
@@ -86,7 +86,7 @@ record! {
     }
 }
 
-/// An upload in parts as its sender sees it.
+/// A multipart upload as its user sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartsStat {
     pub upload_id: ContentId,

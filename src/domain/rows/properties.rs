@@ -1,4 +1,4 @@
-//! What users say of an entry, by names of their own.
+//! The user-defined properties of entries.
 
 use crate::record::declare::{record, single};
 
@@ -18,29 +18,27 @@ single! {
 }
 
 record! {
-    /// How many properties an entry has, and how much they are. An entry without any has none, so that nobody looks for them.
+    /// The number and size of an entry's properties. An entry without properties has no totals, which saves a scan.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct PropertySum as "sum of properties" {
         pub names: u32 = 1,
-        /// Of names and values.
+        /// The total size of the names and values.
         pub bytes: u32 = 2,
     }
 }
 
 impl PropertySum {
-    /// One more.
     pub(crate) fn add(&mut self, name: &str, value: &str) {
         self.names = self.names.saturating_add(1);
         self.bytes = self.bytes.saturating_add(size(name, value));
     }
 
-    /// One less.
     pub(crate) fn take(&mut self, name: &str, value: &str) {
         self.names = self.names.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(size(name, value));
     }
 
-    /// As an entry has it.
+    /// The form that an entry stores: `None` if there are no properties.
     pub(crate) fn kept(self) -> Option<Self> {
         (self != Self::default()).then_some(self)
     }

@@ -1,26 +1,26 @@
-//! What directories keep otherwise than the policy says.
+//! Per-directory overrides of the cluster's retention policy.
 
 use crate::UserId;
 use crate::record::declare::record;
 
 record! {
-    /// A directory's own values for what is below it. A row without any is none.
+    /// A directory's retention settings for its subtree. An empty row is not stored.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Retention as "retention" {
-        /// Whose tree the directory is in.
+        /// The owner of the directory's tree.
         pub owner: UserId = 1,
-        /// How many older versions of a file an update keeps; 0 for none. Nothing, here and below: what counts is said further
-        /// up.
+        /// The number of old versions that an update retains; 0 for none. In this field and the next two, `None`
+        /// inherits the value.
         pub versions_keep: Option<u32> = 2,
-        /// For how long; 0 for not at all.
+        /// How long old versions are retained; 0 disables them.
         pub versions_ms: Option<u64> = 3,
-        /// For how long what was deleted can be had back; 0 for not at all.
+        /// How long deleted entries stay in the trash; 0 disables the trash.
         pub trash_ms: Option<u64> = 4,
     }
 }
 
 impl Retention {
-    /// Whether it says nothing.
+    /// Whether no value is set.
     pub fn is_empty(&self) -> bool {
         self.versions_keep.is_none() && self.versions_ms.is_none() && self.trash_ms.is_none()
     }

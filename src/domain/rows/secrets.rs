@@ -1,4 +1,4 @@
-//! What the cluster has of its secrets: none of them as it is.
+//! The rows about the cluster's secrets. No secret is stored in plain text.
 
 pub use ringmaster_types::WrappedKey;
 
@@ -6,10 +6,10 @@ use crate::SecretId;
 use crate::record::declare::record;
 
 record! {
-    /// The cluster secret is being changed.
+    /// A rotation of the cluster secret that is in progress.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Rotation as "change of the cluster secret" {
-        /// The secret that is to be the only one; nothing before it was made.
+        /// The new secret; `None` until it has been generated.
         pub to: Option<SecretId> = 1,
     }
 }

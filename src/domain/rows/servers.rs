@@ -10,7 +10,7 @@ const FIRST_WAIT_MS: u64 = 10 * 1000;
 const MAX_WAIT_MS: u64 = 10 * 60 * 1000;
 
 numbered! {
-    /// Where a file server stands. Suspicion is a node's own and never stored.
+    /// The replicated state of a file server. Suspicion of a failure is local to a node and never stored.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum ServerState as "server state" {
         Up = 1,
@@ -23,11 +23,11 @@ numbered! {
 record! {
     /// A file server.
     ///
-    /// `primaries`, `backups` and `bytes` count what records name at this server *in the epochs that count*, by the position
-    /// in the record (the first is the primary), and `stale` what they name in older ones. A new epoch therefore starts at 0
-    /// with all that was named before in `stale`; the death of a server changes no counter, since the records that name it
-    /// are rewritten later, by a sweep. This keeps the counters exact under every command though a death and a return are
-    /// one row of work, and it says without a scan what the sweeps have still to do.
+    /// `primaries`, `backups` and `bytes` count the replicas recorded on this server *in valid epochs*; an extent's
+    /// first replica is its primary. `stale` counts the replicas of older epochs, so a new epoch moves all counts to
+    /// `stale`. Declaring a server down changes no counter, because a sweep rewrites its extents later. The counters
+    /// thus stay exact although a failure or a return writes only one row, and they show the remaining work without a
+    /// scan.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Server as "file server" {
         pub server_id: ServerId = 1,
@@ -37,32 +37,33 @@ record! {
         pub epoch: Epoch = 5,
         pub state: ServerState = 6,
         pub full: bool = 7,
-        /// Bytes that it can hold, by its own word.
+        /// The capacity in bytes, as the server reports it.
         pub capacity: u64 = 8,
         pub primaries: u64 = 9,
         pub backups: u64 = 10,
         pub bytes: u64 = 11,
         pub down_since: Option<WallTime> = 12,
-        /// Replicas of older epochs that records still name: to be verified and stamped anew, or replaced.
+        /// Recorded replicas of older epochs. Each must be verified and given the current epoch, or replaced.
         pub stale: u64 = 13,
         /// When it last came up, went down or began to drain.
         pub changed_at: ClusterTime = 14,
         /// How often in a row it was declared down without ten minutes up in between.
         pub flaps: u32 = 15,
-        /// The last registration's; nothing where it never sent one.
+        /// The incarnation in the latest registration; `None` if the server never sent one.
         pub incarnation: Option<Incarnation> = 16,
-        /// It is to be emptied: it drains, or was draining when it was declared down.
+        /// The server is draining, or was draining when it was declared down.
         pub leaving: bool = 17,
-        /// The one before: a registration that comes late is told by it.
+        /// The previous incarnation, by which a delayed registration is recognised.
         pub previous: Option<Incarnation> = 18,
-        /// The counters did not add up once: how far they have been counted anew. Until that has ended they say nothing.
+        /// The progress of a recount after the counters were found inconsistent. The counters are unreliable until it
+        /// ends.
         pub recount: Option<Recount> = 19 since Schema::FIRST,
-        /// Until then its copies are not made elsewhere, because its restart was announced; from then on they are. Where
-        /// nothing was announced, the leader waits for as long as its configuration says.
+        /// After an announced restart, repair of the server's copies is postponed until this time. Without an
+        /// announcement, the leader uses its configured grace period.
         pub awaited_until: Option<ClusterTime> = 20 since Schema::FIRST,
-        /// From which epoch on copies on it count; nothing where only those of the current one do.
+        /// The first epoch whose copies are valid; `None` means the current epoch.
         pub counted_from: Option<Epoch> = 21 since Schema::FIRST,
-        /// What it held when its machine went down without a word, and does not vouch for yet.
+        /// The copies that the server held when its machine crashed, and has not confirmed yet.
         pub doubt: Option<Doubt> = 22 since Schema::FIRST,
         /// Its `server.machine`; empty if that is not set. Use [`Server::machine`].
         pub named_machine: String = 30 since Schema::SECOND,
@@ -70,21 +71,21 @@ record! {
 }
 
 record! {
-    /// Copies that a file server does not vouch for yet: see `Confirm`.
+    /// Copies that a file server has not confirmed yet: see `Confirm`.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Doubt as "doubt" {
-        /// Copies of this epoch and of those since count again once it does.
+        /// Copies of this and later epochs become valid again on confirmation.
         pub from: Epoch = 1,
-        /// What records name at it then; nothing where that has to be counted anew.
+        /// The server's counters after confirmation; `None` if they need a recount.
         pub tally: Option<Tally> = 2,
-        /// When it first did not.
+        /// When the copies first became unconfirmed.
         pub since: ClusterTime = 3,
     }
 }
 
 record! {
-    /// What has been counted anew of a server's copies: those of all blobs up to `through`. It stays exact while records
-    /// change, because a change of what is behind that place is counted here as well.
+    /// A partial recount of a server's copies, covering all blobs up to `through`. It stays exact while extents change,
+    /// because changes to those blobs update it too.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Recount as "recount" {
         pub through: Option<BlobId> = 1,
@@ -93,7 +94,7 @@ record! {
 }
 
 record! {
-    /// What records name at one server. See `Server`.
+    /// Counts of the replicas recorded on one server. See `Server`.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Tally as "tally" {
         pub primaries: u64 = 1,
@@ -104,8 +105,8 @@ record! {
 }
 
 impl Tally {
-    /// Counts one copy, or counts it off. Whether it adds up: what was never counted cannot be counted off. A sum that is
-    /// too large for its type stays at the largest, as it would in every recount.
+    /// Adds or subtracts one copy. Returns false on underflow, which means that the counters are inconsistent. A sum
+    /// that overflows saturates, as it would in any recount.
     pub(crate) fn step(&mut self, stale: bool, position: usize, size: u64, add: bool) -> bool {
         let mut exact = true;
         let mut step = |value: &mut u64, by: u64| {
@@ -127,14 +128,14 @@ impl Tally {
         self.primaries.saturating_add(self.backups).saturating_add(self.stale)
     }
 
-    /// The same in the server's next epoch.
+    /// The tally in the server's next epoch, in which every replica is stale.
     pub(crate) fn aged(&self) -> Self {
         Self { stale: self.named(), ..Self::default() }
     }
 }
 
 impl Server {
-    /// A server that is up and has nothing yet, in its first epoch.
+    /// An empty server that is up, in its first epoch.
     #[doc(hidden)]
     pub fn new(server_id: ServerId, uuid: ServerUuid, now: ClusterTime) -> Self {
         Self {
@@ -169,39 +170,40 @@ impl Server {
         if self.named_machine.is_empty() { host_of(&self.url) } else { &self.named_machine }
     }
 
-    /// Whether copies on it can count.
+    /// Whether the server is up or draining, so that its copies can be valid.
     pub fn is_serving(&self) -> bool {
         matches!(self.state, ServerState::Up | ServerState::Draining)
     }
 
-    /// Whether it is the one of `epoch`, and copies on it can count.
+    /// Whether the server is serving and `epoch` is its current epoch.
     pub fn serves(&self, epoch: Epoch) -> bool {
         self.is_serving() && (self.epoch == epoch || is_injected(InjectedBug::NoEpochCheck))
     }
 
-    /// The first epoch whose copies count.
+    /// The first epoch whose copies are valid.
     fn counted_from(&self) -> Epoch {
         self.counted_from.unwrap_or(self.epoch)
     }
 
-    /// Whether copies of that epoch do not count any more, or not yet.
+    /// Whether `epoch` is outside the range of valid epochs.
     pub fn is_stale(&self, epoch: Epoch) -> bool {
         !(self.counted_from()..=self.epoch).contains(&epoch)
     }
 
-    /// Whether a copy on it counts.
+    /// Whether a replica on this server is valid, and so counts towards redundancy.
     pub fn counts(&self, replica: &Replica) -> bool {
         let is_stale = self.is_stale(replica.epoch) && !is_injected(InjectedBug::NoEpochCheck);
         !replica.damaged && self.is_serving() && !is_stale
     }
 
-    /// Whether a copy on it counts as soon as the server vouches for what it holds.
+    /// Whether a replica becomes valid once the server confirms its copies.
     pub fn is_in_doubt(&self, replica: &Replica) -> bool {
         let doubted = |doubt: Doubt| (doubt.from..=self.epoch).contains(&replica.epoch);
         !replica.damaged && self.is_stale(replica.epoch) && self.doubt.is_some_and(doubted)
     }
 
-    /// It comes in a new epoch, in which none of the copies that it has counts. Those that did may do so again: see `Confirm`.
+    /// Starts a new epoch, which makes all of the server's copies stale. With `may_confirm`, `Confirm` can revalidate
+    /// those that were valid.
     pub(crate) fn renew(&mut self, may_vouch: bool, now: ClusterTime) {
         let exact = self.recount.is_none().then(|| self.tally());
         let doubt = self.doubt.unwrap_or(Doubt { from: self.counted_from(), tally: exact, since: now });
@@ -212,7 +214,7 @@ impl Server {
         self.set_tally(self.tally().aged());
     }
 
-    /// It vouches for what it held; whether that was in doubt.
+    /// Makes the unconfirmed copies valid again. Returns whether a confirmation was pending.
     pub(crate) fn confirm(&mut self) -> bool {
         let Some(Doubt { from, tally, .. }) = self.doubt.take() else { return false };
         self.counted_from = Some(from);
@@ -223,7 +225,7 @@ impl Server {
         true
     }
 
-    /// How many replicas records name on it, whether or not they count.
+    /// The number of replicas recorded on this server, valid or not.
     pub fn named(&self) -> u64 {
         self.tally().named()
     }
@@ -232,7 +234,7 @@ impl Server {
         Tally { primaries: self.primaries, backups: self.backups, bytes: self.bytes, stale: self.stale }
     }
 
-    /// What it is to be counted for where files are placed: also what it does not vouch for yet.
+    /// The tally to use for placement, which includes unconfirmed copies.
     pub(crate) fn expected(&self) -> Tally {
         self.doubt.and_then(|doubt| doubt.tally).unwrap_or_else(|| self.tally())
     }
@@ -241,7 +243,7 @@ impl Server {
         Tally { primaries: self.primaries, backups: self.backups, bytes: self.bytes, stale: self.stale } = tally;
     }
 
-    /// Whether it is known that no record names a copy on it.
+    /// Whether the server is known to have no recorded replicas.
     pub fn is_empty(&self) -> bool {
         self.named() == 0 && self.recount.is_none()
     }
@@ -252,18 +254,19 @@ impl Server {
         self.leaving && self.named() == 0
     }
 
-    /// Whether records name copies on it that have to be replaced, moved or verified.
+    /// Whether any replica on this server must be replaced, moved or verified.
     pub fn is_unsound(&self) -> bool {
         self.stale > 0 || (self.state != ServerState::Up && self.named() > 0)
     }
 
-    /// Whether it is away for a while, as was announced, and is to come back with all that it holds.
+    /// Whether the server is down for an announced restart, and is expected back with its copies.
     pub fn is_awaited(&self, now: ClusterTime) -> bool {
         self.state == ServerState::Down && self.awaited_until.is_some_and(|until| now < until)
     }
 
-    /// Whether it died again and again, and came back a moment ago: new files go elsewhere then, if there are enough others.
-    /// From the third death in a row on for 10 s, with each further one for twice as long, up to ten minutes.
+    /// Whether the server has failed repeatedly and returned only recently. New files then go elsewhere if there are
+    /// enough other servers. This lasts 10 s after the third consecutive failure, and doubles with each further one, up
+    /// to ten minutes.
     pub fn is_unsteady(&self, now: ClusterTime) -> bool {
         let wait_ms = match self.flaps.checked_sub(FLAPS_FORGIVEN + 1) {
             None => 0,

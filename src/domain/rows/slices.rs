@@ -50,7 +50,7 @@ impl Slice {
 }
 
 record! {
-    /// How a version came about, if a patch made it.
+    /// The origin of a version that a patch created.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Lineage as "lineage" {
         /// The version that created the file or last replaced it as a whole.

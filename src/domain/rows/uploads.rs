@@ -1,4 +1,4 @@
-//! What comes in more than one piece, and what long reads keep.
+//! Unfinished uploads, dead contents, and the pins of long reads.
 
 use super::{ClusterTime, FileId, Parts, UserId, WallTime};
 use crate::attributes::Attributes;
@@ -6,47 +6,47 @@ use crate::record::declare::record;
 use crate::terms::Purpose;
 
 record! {
-    /// An upload that has not come to its end. Its key names who sends it, and the content that it becomes.
+    /// An unfinished upload, keyed by its user and the id of its content.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Upload as "upload" {
         /// At most 255 bytes.
         pub content_type: String = 1,
-        /// The size of the whole, where the client has said it.
+        /// The total size, if the client has declared it.
         pub length: Option<u64> = 2,
-        /// The state of the SHA-256 over all that is in extents, so that any node can go on: as `sha2` serializes it. Empty
-        /// where it comes in parts.
+        /// The SHA-256 state over all extents, as `sha2` serializes it, so that any node can resume. Empty for a
+        /// multipart upload.
         pub hash: Vec<u8> = 3,
-        /// What came behind the last extent and is too little for one: at most 63 bytes.
+        /// The remainder after the last extent, too short to form one: at most 63 bytes.
         pub tail: Vec<u8> = 4,
-        /// It ends when nothing was added for so long…
+        /// The upload expires after this long without new data.
         pub idle_ms: u64 = 5,
-        /// …and in any case a week after this.
+        /// The start time. The upload expires at most a week later.
         pub since: ClusterTime = 6,
         pub expires_at: ClusterTime = 7,
         pub wall_expires_at: WallTime = 8,
-        /// As far as they are known.
+        /// The attributes known so far.
         pub attributes: Option<Box<Attributes>> = 9,
         pub purpose: Purpose = choice,
-        /// Where it comes in parts.
+        /// Present for a multipart upload.
         pub parts: Option<Parts> = 30,
-        /// The directory that the access key is bound to by which it was begun.
+        /// If a bound access key began the upload, the directory that the key is bound to.
         pub within: Option<FileId> = 40,
     }
 }
 
 record! {
-    /// A content that nothing names any more. Its key says when it is due.
+    /// A content without references. Its key holds the time at which it may be reaped.
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub(crate) struct Dead as "dead content" {
-        /// Since when.
+        /// When the last reference was removed.
         pub(crate) since: ClusterTime = 1,
-        /// What of it lies before this byte is gone.
+        /// The data before this offset has been reaped.
         pub(crate) from: u64 = 2,
     }
 }
 
 record! {
-    /// A user reads a content for longer than the garbage lingers: it is not reaped before the pin ends.
+    /// Keeps a content from being reaped during a read that outlasts the garbage linger period.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub struct Pin as "pin" {
         pub user: UserId = 1,

@@ -1,4 +1,4 @@
-//! What a file is and was, what waits in the trash, and how much of it is whose.
+//! Files, their versions, the trash and quota usage.
 
 use super::{ClusterTime, ContentId, Fence, FilePath, Lineage, Sha256, UserId, Version, WallTime};
 use crate::attributes::{Attributes, Origin, joined};
@@ -7,15 +7,15 @@ use crate::terms::{Etag, NewContent, VersionId};
 use crate::{FileId, Schema};
 
 record! {
-    /// A file as it is now.
+    /// A file's current version and the summary of its history.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct File as "file" {
         pub current: FileVersion = 1,
-        /// The fence of the last lock on the file, 0 where there never was one.
+        /// The fence of the last lock on the file; 0 if it was never locked.
         pub last_fence: Fence = 2,
         /// How many older versions are kept.
         pub kept: u64 = 3,
-        /// None before this one is kept.
+        /// No version older than this is retained.
         pub oldest: Version = 4,
         /// The highest version number ever used, if that version has been deleted. Numbers are never reused.
         pub highest: Option<Version> = 5 since Schema::SECOND,
@@ -27,7 +27,7 @@ record! {
 }
 
 impl File {
-    /// One that was not changed yet.
+    /// A file without history.
     pub fn new(current: FileVersion) -> Self {
         Self {
             current,
@@ -60,13 +60,13 @@ impl File {
 }
 
 record! {
-    /// One state of a file.
+    /// One version of a file.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct FileVersion as "version" {
         pub version: Version = 1,
         pub content_id: ContentId = 2,
         pub size: u64 = 3,
-        /// Nothing where the bytes came in parts.
+        /// `None` if the digest is unknown, as after a multipart upload.
         pub sha256: Option<Sha256> = 4,
         pub content_type: String = 5,
         pub made_by: UserId = 6,
@@ -133,7 +133,7 @@ impl FileVersion {
 }
 
 impl NewContent {
-    /// The version of a file that it becomes.
+    /// Builds the file version that refers to this content.
     pub(crate) fn version(&self, version: Version, made_by: UserId) -> FileVersion {
         FileVersion {
             version,
@@ -151,12 +151,12 @@ impl NewContent {
 }
 
 record! {
-    /// What a file was.
+    /// A superseded version of a file.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct OldVersion as "old version" {
         pub file: FileVersion = 1,
         pub made_at: WallTime = 2,
-        /// Kept until then. Both times are 0 for a version that a versioned bucket keeps indefinitely.
+        /// The expiry time. Both times are 0 for a version that a versioned bucket keeps indefinitely.
         pub until: ClusterTime = 3,
         pub wall_until: WallTime = 4,
     }
@@ -174,14 +174,14 @@ impl OldVersion {
 }
 
 record! {
-    /// What an entry in the trash was. Its key names the owner, when it was deleted, and the entry.
+    /// An entry in the trash, keyed by owner, deletion time and entry id.
     #[derive(Clone, Debug, PartialEq, Eq)]
     pub struct Trashed as "deleted entry" {
-        /// Where it was.
+        /// The path from which the entry was deleted.
         pub path: FilePath = 1,
         pub deleted_by: UserId = 2,
         pub wall_deleted_at: WallTime = 3,
-        /// Kept until then, with all that is below it.
+        /// When the entry and its subtree expire.
         pub until: ClusterTime = 4,
         pub wall_until: WallTime = 5,
     }
@@ -192,12 +192,12 @@ record! {
     #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
     pub struct Usage as "usage" {
         pub bytes: u64 = 1,
-        /// Files; their older versions are no files of their own.
+        /// The number of files, not counting old versions.
         pub files: u64 = 2,
-        /// The user's own bounds; the policy's where there are none.
+        /// The user's own limits; `None` uses the policy's.
         pub max_bytes: Option<u64> = 3,
         pub max_files: Option<u64> = 4,
-        /// Uploads that the user has begun and that have not come to their end. Their bytes count in `bytes`.
+        /// The number of unfinished uploads. Their bytes count in `bytes`.
         pub uploads: u64 = 5,
         /// The size of the stored contents that patches have split or compaction has written. `bytes` may count far less for them.
         pub patch_bytes: u64 = 6 since Schema::SECOND,

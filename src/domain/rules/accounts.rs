@@ -1,4 +1,4 @@
-//! Who may make an account, and who may say so.
+//! Rules for signups, admin rights and the removal of accounts.
 
 use super::{Reached, account, is_unused};
 use crate::rows::{Identity, Invite, Usage, User};
@@ -7,14 +7,14 @@ use crate::tables;
 use crate::terms::{Admission, Policy, SignupMode};
 use crate::{ClusterTime, Fault, Fence, FileId, ReadStore, RejectionKind, Sha256, UserId};
 
-/// The account of an admin.
+/// The caller's account, which must be an admin's.
 pub(crate) fn admin(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
     let user = account(store, user)?;
     require(user.admin, RejectionKind::Forbidden, "this operation is for admins only: ask an admin")?;
     Ok(user)
 }
 
-/// An account that an admin names.
+/// Looks up the target account of an admin's command.
 pub(crate) fn named(store: &dyn ReadStore, username: &str) -> Result<User, Stop> {
     let nobody = || reject(RejectionKind::NotFound, "there is no such account: check the username");
     let id = tables::user_id(store, username)?.ok_or_else(nobody)?;
@@ -24,7 +24,8 @@ pub(crate) fn named(store: &dyn ReadStore, username: &str) -> Result<User, Stop>
     Ok(user)
 }
 
-/// Refuses to move or remove what is being handed over to the heir of an account: the walk would miss it.
+/// Refuses to move or remove an entry that is being transferred to a removed account's heir, because the transfer's
+/// walk would miss it.
 pub(crate) fn check_handed_over(store: &dyn ReadStore, reached: &Reached) -> Result<(), Stop> {
     for (user, removal) in tables::removals(store)? {
         let entry = &reached.entry;
@@ -38,10 +39,10 @@ pub(crate) fn check_handed_over(store: &dyn ReadStore, reached: &Reached) -> Res
     Ok(())
 }
 
-/// Whether an account has anything, or others have given it anything, logins aside.
+/// Whether an account owns or has been granted anything. Sessions do not count.
 pub(crate) fn is_in_use(store: &dyn ReadStore, user: &User) -> Result<bool, Fault> {
     let id = user.user_id;
-    // Whoever disabled it, or proved an identity for it, wants the name to be kept.
+    // Disabling an account or linking an identity to it shows that the name should be kept.
     let is_known = user.admin || user.disabled || user.identity.is_some() || user.code.is_some();
     let root = tables::entry(store, user.root)?;
     Ok(is_known
@@ -59,7 +60,7 @@ pub(crate) fn is_in_use(store: &dyn ReadStore, user: &User) -> Result<bool, Faul
         || !tables::trash_of(store, id, &[], 1)?.is_empty())
 }
 
-/// Whether an account may be made by such a right, its invitation aside.
+/// Checks that this kind of admission may create an account. An invitation itself is validated separately.
 pub(crate) fn admit(store: &dyn ReadStore, policy: &Policy, by: &Admission) -> Result<(), Stop> {
     let detail = match (by, is_unused(store)?, policy.signup()) {
         (Admission::Setup, true, _) => return Ok(()),
@@ -78,7 +79,8 @@ pub(crate) fn admit(store: &dyn ReadStore, policy: &Policy, by: &Admission) -> R
     Err(reject(RejectionKind::Forbidden, detail))
 }
 
-/// Whether somebody whom an issuer lets in may have a new account. `vouched` where the issuer's word is enough.
+/// Checks that a user whom an identity provider has authenticated may create an account. `provider_may_enroll` allows
+/// this in any signup mode.
 pub(crate) fn admit_identified(store: &dyn ReadStore, policy: &Policy, vouched: bool) -> Result<(), Stop> {
     if is_unused(store)? {
         return admit(store, policy, &Admission::Open);
@@ -89,7 +91,7 @@ pub(crate) fn admit_identified(store: &dyn ReadStore, policy: &Policy, vouched: 
     require(open, RejectionKind::Forbidden, detail)
 }
 
-/// The account of whoever an issuer lets in.
+/// The enabled account that is linked to an identity.
 pub(crate) fn identified(store: &dyn ReadStore, identity: &Identity) -> Result<User, Stop> {
     let unlinked = || reject(RejectionKind::Unauthenticated, "no account is linked to this identity: log in again");
     let user = tables::identified(store, identity)?.ok_or_else(unlinked)?;
@@ -98,7 +100,7 @@ pub(crate) fn identified(store: &dyn ReadStore, identity: &Identity) -> Result<U
     Ok(user)
 }
 
-/// An invitation that holds.
+/// An unused invitation that has not expired.
 pub(crate) fn standing_invite(store: &dyn ReadStore, hash: &Sha256, now: ClusterTime) -> Result<Invite, Stop> {
     let invite = tables::invite(store, hash)?.filter(|invite| invite.expires_at > now);
     invite.ok_or_else(|| {

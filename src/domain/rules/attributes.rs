@@ -1,4 +1,4 @@
-//! What may be said of a file.
+//! Validates the attributes of files.
 
 use std::collections::BTreeSet;
 
@@ -8,19 +8,19 @@ use crate::stop::{Stop, require};
 use crate::terms::MAX_PARTS;
 use crate::{RejectionKind, Schema, WallTime, iam};
 
-/// Names and values of headers and tags together.
+/// Maximum total size of the names and values of headers and tags.
 const MAX_BYTES: usize = 8 * 1024;
 const MAX_HEADERS: usize = 100;
-/// As many as S3 has, of the same lengths: in characters.
+/// S3's limits for tags. Lengths are in characters.
 const MAX_TAGS: usize = 10;
 const MAX_TAG_NAME: usize = 128;
 const MAX_TAG_VALUE: usize = 256;
-/// The end of the year 9999, the last one that times are written out for.
+/// The end of the year 9999, the latest time that can be formatted.
 pub(super) const MAX_TIME: WallTime = WallTime(253_402_300_799_999);
 /// The start of the year 2200, so that the longest lifecycle period still ends before [`MAX_TIME`].
 const MAX_IMPORTED_TIME: WallTime = WallTime(7_258_118_400_000);
 
-/// What a version says of itself.
+/// Validates a version's content type and attributes.
 pub(crate) fn check_described(file: &FileVersion) -> Result<(), Stop> {
     super::check_content_type(&file.content_type)?;
     check_attributes(file.attributes.as_deref())
@@ -69,7 +69,7 @@ pub(crate) fn check_attributes(attributes: Option<&Attributes>) -> Result<(), St
     require(bytes <= MAX_BYTES, invalid, detail)
 }
 
-/// What may be said of a part: digests. The rest is the upload's.
+/// A part may have only digests. All other attributes belong to the upload.
 pub(crate) fn check_part_attributes(attributes: Option<&Attributes>) -> Result<(), Stop> {
     check_attributes(attributes)?;
     let digests = attributes.is_none_or(|said| {
@@ -100,7 +100,7 @@ pub(super) fn check_tags(tags: &[NamedText]) -> Result<(), Stop> {
     require(tags.iter().all(shaped) && are_distinct(tags), invalid, detail)
 }
 
-/// A token of HTTP in lower case, so that equal names are equal texts.
+/// Whether `name` is an HTTP token in lower case, so that names can be compared exactly.
 fn is_header(name: &str) -> bool {
     let byte = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"!#$%&'*+-.^_`|~".contains(&byte);
     !name.is_empty() && name.bytes().all(byte)

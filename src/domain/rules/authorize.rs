@@ -193,11 +193,11 @@ const fn reads_settings(action: Action) -> bool {
     matches!(action, Action::GetBucketVersioning | Action::GetBucketObjectLockConfiguration)
 }
 
-/// What the tree holds for a key.
+/// The entries and attributes that an S3 key resolves to.
 struct Object {
     /// The existing entries from the owner's root towards the key. A share of any of them covers the key.
     way: Vec<FileId>,
-    /// Of the addressed version. `None` if it does not exist or is a delete marker.
+    /// The attributes of the addressed version. `None` if it does not exist or is a delete marker.
     attributes: Option<Attributes>,
     /// The addressed version is a file's current one, which a reader may also ask for by its id.
     is_current: bool,

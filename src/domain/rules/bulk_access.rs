@@ -1,4 +1,4 @@
-//! Decides access to many entries by the rules of `reach`, and charges the work to an [`Allowance`].
+//! Decides access to many entries by the rules of `resolve`, and charges the work to an [`Allowance`].
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry::{Occupied, Vacant};
@@ -14,12 +14,12 @@ use crate::rows::Entry;
 use crate::stop::settle;
 use crate::{Fault, FileId, FilePath, ReadStore, UserId, tables};
 
-/// Getting, putting and the two ways of deleting.
+/// Policy evaluations per entry: get, put and the two delete actions.
 const EVALUATIONS: usize = 4;
-/// Copying one component of a path.
+/// The cost of copying one component of a path.
 const COMPONENT: usize = 100;
 
-/// Remembers folders, shares and policies. Use it with one scope, and only while these do not change.
+/// Caches folders, shares and policies. Use it with one scope, and only while these do not change.
 #[derive(Default)]
 pub(crate) struct BulkAccess {
     pub(crate) allowance: Allowance,
@@ -59,7 +59,7 @@ impl BulkAccess {
         Ok(FilePath::from_components(names).map(|path| (path, above.clone())))
     }
 
-    /// As [`trace`](super::reach::trace). It always decides: the caller checks the allowance between entries.
+    /// As `resolve_as`. It ignores the allowance, which the caller checks between entries.
     pub(crate) fn reach(
         &mut self,
         store: &dyn ReadStore,

@@ -1,7 +1,8 @@
 //! Applies the `Deny` statements of a bucket's policy to requests that come through another API than S3.
 //!
-//! A `Deny` binds everybody except the bucket's owner, logged in or with a `manage` key. An `Allow` gives nothing here: only
-//! ownership or a share does. `reach` checks getting, putting and deleting each entry, and `denied_operations` checks the rest.
+//! A `Deny` binds everybody except the bucket's owner, logged in or with a `manage` key. An `Allow` gives nothing here:
+//! only ownership or a share does. `resolve` checks getting, putting and deleting each entry, and `denied_operations`
+//! checks the rest.
 //!
 //! Before schema 3, all keys of the owner are exempt, and conditions on the connection or the time count as met.
 

@@ -1,4 +1,5 @@
-//! Maps operations outside S3 to the S3 actions that they amount to, where reaching an entry does not check these already.
+//! Maps operations outside S3 to the S3 actions that they amount to, where resolving an entry does not check these
+//! already.
 //!
 //! Except where a function says otherwise, these checks begin with schema 3.
 
@@ -161,7 +162,7 @@ pub(crate) fn check_copy(
     })
 }
 
-/// Refuses to delete or move an entry. `is_filled` says that other entries go with it.
+/// Refuses to delete or move an entry if the policy denies it. With `has_children`, the subtree is checked too.
 pub(crate) fn check_removal(
     store: &dyn ReadStore,
     user: UserId,

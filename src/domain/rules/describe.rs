@@ -1,4 +1,4 @@
-//! Entries as their users see them.
+//! Builds the `Stat` of an entry.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::response::{Access, ContentStat, LockStat, ReplicaStat, Stat};
 use crate::rows::{Content, Entry, FileVersion, Lock, Server};
 use crate::{BlobId, Fault, FilePath, ReadStore, ServerId, UserId, tables};
 
-/// Describes entries. Remembers the few users and servers that a page of them has in common.
+/// Describes entries, and caches the few users and servers that a page of them has in common.
 pub(crate) struct Describer<'a> {
     store: &'a dyn ReadStore,
     usernames: BTreeMap<UserId, String>,
@@ -53,7 +53,7 @@ impl<'a> Describer<'a> {
         })
     }
 
-    /// A version, with where the first of its bytes are.
+    /// Describes a version and the replicas of its first extent.
     pub(crate) fn content(&mut self, file: &FileVersion) -> Result<ContentStat, Fault> {
         let content = tables::content(self.store, file.content_id)?;
         let extents = content.as_ref().map_or(0, Content::extents);
@@ -88,7 +88,7 @@ impl<'a> Describer<'a> {
         if let Some(name) = self.usernames.get(&id) {
             return Ok(name.clone());
         }
-        // A name that no account can have, where the account is not there.
+        // A removed account gets a placeholder that is not a valid username.
         let name = tables::user(self.store, id)?.map_or_else(|| format!("(account {id})"), |user| user.username);
         self.usernames.insert(id, name.clone());
         Ok(name)

@@ -1,4 +1,4 @@
-//! Where an uploaded file goes.
+//! Resolves the destination of an uploaded file.
 
 use super::spot::{Found, look, place_at};
 use super::upload_link::free_spot;
@@ -6,7 +6,8 @@ use crate::stop::Stop;
 use crate::terms::{LockProof, PathRef, Replace};
 use crate::{ReadStore, UserId};
 
-/// The place for a file: a free path, or the existing file if `replace` allows that. An upload link always gets a free name.
+/// The destination of a file: a free path, or the existing file if `replace` allows that. An upload link always gets a
+/// free name.
 pub(crate) fn place(
     store: &dyn ReadStore,
     user: UserId,

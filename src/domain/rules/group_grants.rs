@@ -12,7 +12,7 @@ use crate::{Fault, FileId, GroupId, Permission, ReadStore, UserId, tables};
 const MAX_LOOKUPS: usize = 1_000;
 const PAGE: usize = 256;
 
-/// What one command knows of the grants to one user's groups.
+/// One command's cache of the grants to one user's groups.
 #[derive(Default)]
 pub(super) struct GroupGrants {
     lookups: usize,
@@ -23,7 +23,7 @@ pub(super) struct GroupGrants {
 type Cache = RefCell<BTreeMap<UserId, GroupGrants>>;
 
 impl GroupGrants {
-    /// Runs `query` with the command's knowledge, or with none if there is no command or it has changed a grant.
+    /// Runs `query` with the command's cache, or with an empty one if there is no command or it has changed a grant.
     pub(super) fn with<T>(store: &dyn ReadStore, user: UserId, query: impl FnOnce(&mut Self) -> T) -> T {
         let work = store.work().filter(|work| !work.has_changed_grants.get());
         let cache = work.map(|work| work.group_grants.get_or_init(|| Box::new(Cache::default())));

@@ -1,4 +1,4 @@
-//! Groups: admins make and remove them, and who manages one says who is in it.
+//! Rules for groups. Admins create and remove groups, and managers change their membership.
 
 use super::account;
 use super::limits::is_name;
@@ -6,13 +6,13 @@ use crate::rows::{Group, User};
 use crate::stop::{Stop, reject, require};
 use crate::{GroupId, ReadStore, RejectionKind, UserId, tables};
 
-/// Groups of the whole cluster.
+/// Maximum number of groups in the cluster.
 pub(crate) const MAX_GROUPS: usize = 1000;
-/// Members of one group. With them go what the group was given, in one command: about a thousand rows.
+/// Maximum members per group. One command removes a group with its members and grants: about a thousand rows.
 pub(crate) const MAX_MEMBERS: usize = 500;
-/// Grants that one group may have been given.
+/// Maximum grants to one group.
 pub(crate) const MAX_GROUP_GRANTS: usize = 250;
-/// Groups that one user may be in: rights are looked up by each.
+/// Maximum groups per user. A permission check looks up each of them.
 pub(crate) const MAX_GROUPS_OF_USER: usize = 100;
 
 pub(crate) fn check_group_name(name: &str) -> Result<(), Stop> {
@@ -24,7 +24,7 @@ pub(crate) fn check_group_name(name: &str) -> Result<(), Stop> {
     )
 }
 
-/// Refuses a name that a user or a group has: whoever shares with a name means one of them.
+/// Refuses the name of an existing user or group, because the name in a share must be unambiguous.
 pub(crate) fn check_name_is_free(store: &dyn ReadStore, name: &str) -> Result<(), Stop> {
     let user = tables::user_id(store, name)?.is_some();
     require(!user, RejectionKind::AlreadyExists, "this username is taken: choose another")?;
@@ -32,7 +32,7 @@ pub(crate) fn check_name_is_free(store: &dyn ReadStore, name: &str) -> Result<()
     require(!group, RejectionKind::AlreadyExists, "a group already has this name: choose another")
 }
 
-/// A group that the caller may know of, and the caller's account.
+/// A group that the caller may see as a member or an admin, and the caller's account.
 pub(crate) fn group_of(store: &dyn ReadStore, user: UserId, name: &str) -> Result<(GroupId, Group, User), Stop> {
     let caller = account(store, user)?;
     let found = tables::group_named(store, name)?;
@@ -42,7 +42,7 @@ pub(crate) fn group_of(store: &dyn ReadStore, user: UserId, name: &str) -> Resul
     Ok((id, group, caller))
 }
 
-/// A group of which the caller says who is in it.
+/// A group whose membership the caller may change.
 pub(crate) fn managed_group(store: &dyn ReadStore, user: UserId, name: &str) -> Result<(GroupId, Group), Stop> {
     let (id, group, caller) = group_of(store, user, name)?;
     require(

@@ -45,8 +45,9 @@ pub(crate) fn ancestors(store: &dyn ReadStore, entry: &Entry) -> Result<Vec<File
     Ok(above)
 }
 
-/// Looks up a path as an S3 key: the last component is a file and the others are directories, each live or deleted. An entry of
-/// the other kind is ignored. The nearest directory of a spot may be a deleted one, and write access is not checked.
+/// Looks up a path as an S3 key: the last component is a file and the others are directories, each live or deleted. An
+/// entry of the other kind is ignored. The nearest directory of a vacant path may be a deleted one, and write access is
+/// not checked.
 pub(crate) fn locate(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Found, Stop> {
     let owner = tree_of(store, user, at)?;
     let names = at.path.components();
@@ -109,7 +110,7 @@ pub(crate) fn find_version(
     }
 }
 
-/// The same for a request. Without versioning, only the current version has an id.
+/// As `find_version`, but rejects a missing version. Without versioning, only the current version has an id.
 pub(crate) fn requested_version(
     store: &dyn ReadStore,
     reached: &Reached,
@@ -120,7 +121,7 @@ pub(crate) fn requested_version(
     found.ok_or_else(|| reject(RejectionKind::NotFound, "this version does not exist: list the object's versions"))
 }
 
-/// Destroying history and weakening an object lock are for the owner, in person or with a `manage` key.
+/// Only the owner, logged in or with a `manage` key, may destroy history or weaken an object lock.
 pub(crate) fn check_may_purge(store: &dyn ReadStore, is_own: bool) -> Result<(), Stop> {
     let detail = "only the bucket's owner can delete history or weaken an object lock: ask the owner";
     require(is_own, RejectionKind::Forbidden, detail)?;

@@ -1,8 +1,8 @@
 //! Locks and preconditions.
 //!
-//! A lock holds as long as its row is there, whatever the time: only an applied `Expire` (or `Unlock`, or the end of
-//! the file) takes it away. If each command compared the lock's deadline with its own time stamp, a leader that had
-//! just begun to lead, and had not watched the time go by, could end a lock whose holder still relies on it.
+//! A lock is in force as long as its row exists, whatever the time: only an applied `Expire` or `Unlock`, or the file's
+//! removal, ends it. If each command compared the deadline with its own timestamp, a new leader that had not observed
+//! the time passing could end a lock whose holder still relies on it.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry::{Occupied, Vacant};
@@ -17,17 +17,17 @@ use crate::stop::{Stop, reject, require, settle};
 use crate::terms::{Etag, LockProof, NewLock, Precondition};
 use crate::{Depth, Fault, Fence, FileId, ReadStore, RejectionKind, Schema, Scoped, UserId, tables};
 
-/// Locks of one tree that a change of a directory looks at: each may be four rows that go.
+/// Maximum locks in one tree that a directory change examines. Breaking each may delete four rows.
 const MAX_LOCKS_IN_TREE: usize = 256;
 /// Locks of one tree, void or not, that a command reads: as many as four users can hold.
 const MAX_EXAMINED_LOCKS: usize = 4000;
 const MAX_NOTE_BYTES: usize = 1024;
-/// Tokens that one request may show.
+/// Maximum lock tokens per request.
 const MAX_SHOWN: usize = 64;
 const ENDED: &str = "the lock has expired or was released, and the file may have changed: read it again, then lock it again or \
                      omit the lock token";
 
-/// Whether there may be a row of a lock on an entry. Most were never locked, and no row is looked for.
+/// Whether an entry may have a lock row. Most entries were never locked, so this saves a lookup.
 pub(crate) fn may_be_locked(store: &dyn ReadStore, entry: &Entry) -> Result<bool, Fault> {
     match entry.file() {
         Some(file) => Ok(file.last_fence != Fence(0)),
@@ -35,13 +35,13 @@ pub(crate) fn may_be_locked(store: &dyn ReadStore, entry: &Entry) -> Result<bool
     }
 }
 
-/// The locks on an entry that are in force. A lock whose holder has lost the right to write there keeps nobody out.
+/// The locks on an entry that are in force. A lock whose holder has lost write permission blocks nobody.
 pub(crate) fn standing_locks(store: &dyn ReadStore, entry: &Entry) -> Result<Vec<Lock>, Fault> {
     standing_locks_with(store, &mut BulkAccess::default(), entry)
 }
 
-/// As [`standing_locks`], for one of many entries. Once the allowance is spent, every lock counts as in force: it may then block
-/// a change until it expires, but no valid lock is ever passed.
+/// As `active_locks`, for one of many entries. Once the allowance is spent, every lock counts as in force: it may then
+/// block a change until it expires, but no valid lock is ever ignored.
 pub(crate) fn standing_locks_with(
     store: &dyn ReadStore,
     holders: &mut BulkAccess,
@@ -58,7 +58,7 @@ pub(crate) fn standing_locks_with(
     Ok(standing)
 }
 
-/// The oldest of [`standing_locks`].
+/// The oldest lock in force on an entry.
 pub(crate) fn standing_lock(store: &dyn ReadStore, entry: &Entry) -> Result<Option<Lock>, Fault> {
     Ok(standing_locks(store, entry)?.into_iter().next())
 }
@@ -77,37 +77,38 @@ pub(crate) fn may_still_write(
         && holders.reach(store, lock.owner, entry)?.is_some_and(|reached| reached.may_write()))
 }
 
-/// The tokens that come with a change.
+/// The lock tokens sent with a change.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tokens<'a> {
-    /// Of the lock that the change relies on: where that does not stand any more, there is no change.
+    /// The token of the lock that the change relies on. The change is rejected if that lock has ended.
     pub(crate) relied: Option<&'a LockProof>,
-    /// Of locks that the user holds, whether the change needs them or not. See [`check_held`].
+    /// Tokens of locks that the user holds, whether the change needs them or not. See [`check_held`].
     pub(crate) shown: &'a [LockProof],
 }
 
-/// The locks that a change has to pass.
+/// The locks that block a change unless it presents their tokens.
 #[derive(Debug, Default)]
 pub(crate) struct InTheWay {
-    /// Those that cover the entry itself.
+    /// Locks that cover the entry itself.
     entry: Vec<Lock>,
-    /// Those that cover the list of names of its directory.
+    /// Locks that cover the list of names in the entry's directory.
     names: Vec<Lock>,
 }
 
 impl InTheWay {
-    /// Those of a change to an entry itself: its own, and those of directories above that hold for all below.
+    /// The locks that cover an entry: its own, and the depth-infinity locks of its ancestors.
     pub(crate) fn of(store: &dyn ReadStore, reached: &Reached) -> Result<Self, Fault> {
         let own = Self { entry: standing_locks(store, &reached.entry)?, names: Vec::new() };
         own.deep(store, reached.above.iter().copied())
     }
 
-    /// With those that hold for all that is below these directories.
+    /// Adds the depth-infinity locks on these directories.
     pub(crate) fn deep(self, store: &dyn ReadStore, directories: impl Iterator<Item = FileId>) -> Result<Self, Fault> {
         self.above(store, directories, false)
     }
 
-    /// With those of a change to the names that a directory has: the first one, which is in the next one.
+    /// Adds the locks that block adding or removing a name in a directory. `directories` yields that directory, then
+    /// its ancestors.
     pub(crate) fn names(self, store: &dyn ReadStore, directories: impl Iterator<Item = FileId>) -> Result<Self, Fault> {
         self.above(store, directories, true)
     }
@@ -142,8 +143,8 @@ impl InTheWay {
         self.entry.iter().chain(&self.names).all(|lock| lock.shared && new.shared)
     }
 
-    /// Whether a change may go ahead: while something is locked, only for the holder; while nothing is, for everybody but one
-    /// who relies on a lock. That has ended, and somebody may have changed the file since.
+    /// Checks that the user holds these locks. Also rejects a change that relies on a lock that has ended, because
+    /// another writer may have changed the file since.
     pub(crate) fn pass(mut self, store: &dyn ReadStore, user: UserId, tokens: Tokens<'_>) -> Result<(), Stop> {
         if is_injected(InjectedBug::LockExpiredByTheClock) {
             let now = tables::cluster_time(store)?;
@@ -175,7 +176,7 @@ impl InTheWay {
     }
 }
 
-/// Whether an entry may be changed in itself: its content, its properties.
+/// Checks that no lock blocks a change to an entry's content or properties.
 pub(crate) fn check_lock(
     store: &dyn ReadStore,
     user: UserId,
@@ -219,7 +220,7 @@ pub(crate) fn tree_locks(store: &dyn ReadStore, tree: UserId) -> Result<Option<T
     Ok(Some(found))
 }
 
-/// What is locked below a directory, by its way from there.
+/// The locks in force below a directory, with paths relative to it.
 pub(crate) fn locks_below(store: &dyn ReadStore, directory: &Entry) -> Result<Vec<(FileId, String, Lock)>, Stop> {
     let mut locked = tables::locked_in_tree(store, directory.owner, MAX_LOCKS_IN_TREE + 1)?;
     // Void locks do not count: nobody can release or break them.
@@ -273,7 +274,7 @@ fn proves(proof: &LockProof, lock: &Lock) -> bool {
     proof.fence == lock.fence && proof.mac_hash == lock.mac_hash
 }
 
-/// The lock that a user holds by a token, on a file that is still there.
+/// The user's lock that matches a token, if its entry still exists.
 pub(crate) fn held_lock(store: &dyn ReadStore, user: UserId, proof: &LockProof) -> Result<(FileId, Lock), Stop> {
     held_lock_with(store, &mut BulkAccess::default(), user, proof)
 }
@@ -321,11 +322,11 @@ pub(crate) fn held_tokens(store: &dyn ReadStore, user: UserId, tokens: &[LockPro
     Ok(held)
 }
 
-/// Refuses a change that shows the token of an ended lock: the client may be about to recreate a file that somebody has deleted
-/// since. The lock need not cover the change, because clients send one token with all their requests. Call this before the change
-/// itself ends a lock.
+/// Refuses a change that presents the token of an ended lock: the client may be about to recreate a file that somebody
+/// has deleted since. The lock need not cover the change, because clients send one token with all their requests. Call
+/// this before the change itself ends a lock.
 pub(crate) fn check_held(store: &dyn ReadStore, user: UserId, tokens: Tokens<'_>) -> Result<(), Stop> {
-    // `InTheWay::pass` checks the token that the change relies on.
+    // `ConflictingLocks::check` checks the token that the change relies on.
     let shown: Vec<_> = tokens.shown.iter().filter(|proof| Some(*proof) != tokens.relied).copied().collect();
     require(held_tokens(store, user, &shown)? == shown || !has_strict_locks(store)?, RejectionKind::Locked, ENDED)
 }
@@ -350,7 +351,6 @@ pub(crate) fn check_lock_ttl(ttl_ms: u64) -> Result<(), Stop> {
     )
 }
 
-/// Whether a request shows no more tokens than it can need.
 pub(crate) fn check_shown(shown: &[LockProof]) -> Result<(), Stop> {
     require(
         shown.len() <= MAX_SHOWN,
@@ -359,7 +359,7 @@ pub(crate) fn check_shown(shown: &[LockProof]) -> Result<(), Stop> {
     )
 }
 
-/// What can be told of a lock that somebody wants from the request alone.
+/// Validates the duration and the owner description of a requested lock.
 pub(crate) fn check_new_lock(lock: &NewLock) -> Result<(), Stop> {
     check_lock_ttl(lock.ttl_ms)?;
     require(

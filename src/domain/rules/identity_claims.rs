@@ -1,4 +1,4 @@
-//! What an issuer of logins says of a user, and what follows from it here.
+//! Derives a user's admin role and groups from an identity provider's claims.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::groups::{MAX_GROUPS_OF_USER, MAX_MEMBERS};
 use crate::rows::User;
 use crate::{Fault, GroupId, ReadStore, UserId, tables};
 
-/// Whether a user becomes an admin by what the issuer says, or is one no longer; nothing where all stays as it is.
+/// The user's new admin flag according to the claim; `None` if it does not change.
 pub(crate) const fn admin_by_issuer(user: &User, says: bool) -> Option<bool> {
     match (user.admin, user.admin_by_issuer, says) {
         (false, _, true) => Some(true),
@@ -15,17 +15,17 @@ pub(crate) const fn admin_by_issuer(user: &User, says: bool) -> Option<bool> {
     }
 }
 
-/// What an issuer's list of groups changes for a user.
+/// The membership changes that follow from a provider's list of groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeardGroups {
     pub(crate) joins: Vec<GroupId>,
-    /// The issuer gave them, and says no more that the user is in them.
+    /// Groups that the provider assigned earlier and no longer claims.
     pub(crate) leaves: Vec<GroupId>,
-    /// Those of the named ones that the user is in from then on, whoever gave them.
+    /// The claimed groups that the user belongs to afterwards, regardless of who added the user.
     pub(crate) holds: Vec<String>,
-    /// There is no group of that name.
+    /// Claimed groups that do not exist.
     pub(crate) unknown: Vec<String>,
-    /// The group has as many members as one may, or the user is in as many groups.
+    /// Claimed groups that cannot be joined, because the group or the user has reached the membership limit.
     pub(crate) full: Vec<String>,
 }
 
@@ -35,8 +35,8 @@ impl HeardGroups {
     }
 }
 
-/// A user is in the groups that the issuer names, as far as they are here and have room, and in no others that an issuer has
-/// given. What an admin or a manager has given stays.
+/// The user joins the claimed groups that exist, within the limits, and leaves the others that a provider assigned.
+/// Memberships from an admin or a manager stay.
 pub(crate) fn groups_by_issuer(store: &dyn ReadStore, user: UserId, named: &[String]) -> Result<HeardGroups, Fault> {
     let mut heard = HeardGroups::default();
     let own = tables::groups_of(store, user)?;

@@ -17,7 +17,7 @@ const MAX_RULES: usize = 1000;
 const MAX_ID_BYTES: usize = 255;
 const MAX_PREFIX_BYTES: usize = 1024;
 const MAX_NEWER_NONCURRENT: u32 = 100;
-/// The encoded rules. Every command of the scan reads them.
+/// Maximum size of the encoded rules. Every command of the scan reads them.
 const MAX_BYTES: usize = 128 * 1024;
 /// These keep every expiry date before the year 10000, the last one that HTTP can express.
 const MAX_DAYS: u32 = 1_000_000;
@@ -82,7 +82,7 @@ fn check_actions(rule: &LifecycleRule) -> Result<(), Stop> {
 /// the object got its key, so each decision takes the object's [`move_times`] as `moves`.
 pub(crate) struct Enforcement {
     pub(crate) bucket: Entry,
-    /// The enabled ones.
+    /// Only the enabled rules.
     rules: Vec<LifecycleRule>,
     is_versioned: bool,
     /// When the rules were saved, or later.
@@ -273,7 +273,7 @@ pub(crate) fn written_at(store: &dyn ReadStore, entry: &Entry, version: Version)
     Ok(tables::version(store, entry.file_id, version)?.map(|old| old.made_at))
 }
 
-/// What an entry adds to the key of its directory.
+/// The segment that an entry adds to the key of its directory.
 pub(crate) fn key_part(entry: &Entry) -> String {
     if entry.is_directory() { format!("{}/", key_segment(&entry.name)) } else { entry.name.clone() }
 }

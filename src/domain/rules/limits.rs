@@ -1,4 +1,4 @@
-//! The bounds of what a command may bring. A restore is held to them like everybody else.
+//! Limits on the arguments of commands. They also apply to a restore.
 
 use std::collections::BTreeSet;
 
@@ -15,22 +15,22 @@ const MAX_LINK_BYTES: u64 = 1_000_000_000_000_000;
 const MAX_NAME_BYTES: usize = 64;
 /// An argon2id hash in PHC form has about a hundred bytes.
 const MAX_PASSWORD_HASH_BYTES: usize = 512;
-/// Sessions of one user: the one that was idle for longest gives way to a new one.
+/// Maximum sessions per user. A new session evicts the one that has been idle longest.
 pub(crate) const MAX_SESSIONS: usize = 64;
 /// Locks that one user may hold at once.
 pub(crate) const MAX_LOCKS: usize = 1000;
-/// Those on directories among them, which all nodes hold in memory.
+/// Maximum directory locks per user. All nodes hold these in memory.
 pub(crate) const MAX_LOCKED_DIRECTORIES: usize = 100;
-/// Grants that one user may have been given, all givers together.
+/// Maximum grants to one user, from all owners together.
 pub(crate) const MAX_GRANTS: usize = 1000;
-/// Those among them that wait until the user has accepted them.
+/// Maximum grants that await one user's acceptance.
 pub(crate) const MAX_WAITING: usize = 100;
-/// Access keys of one user.
+/// Maximum access keys per user.
 pub(crate) const MAX_KEYS: usize = 128;
 const MAX_KEY_NAME_BYTES: usize = 64;
 /// A sealed secret has 68 bytes.
 const MAX_SEALED_BYTES: usize = 256;
-/// Downloads that a link may be bounded to.
+/// The highest download limit of a link.
 const MAX_DOWNLOADS: u32 = 1_000_000;
 const MAX_ISSUER_BYTES: usize = 512;
 const MAX_SUBJECT_BYTES: usize = 255;
@@ -42,7 +42,7 @@ const MAX_CONTENT_TYPE_BYTES: usize = 255;
 /// 256 TiB. Far above what a node admits; it keeps the sums in the servers' rows far from overflow.
 const MAX_FILE_BYTES: u64 = 1 << 48;
 const MAX_EXTENT_BYTES: u64 = 1 << 30;
-/// The longest time that a policy may name: ten years. It keeps sums of times far from overflow.
+/// The longest duration in a policy: ten years. It keeps sums of times far from overflow.
 const MAX_POLICY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// A file up to this size has one extent, whatever the policy.
@@ -51,7 +51,7 @@ pub fn min_extent_bytes() -> u64 {
     tuned("smallest extent", 4 << 20, 4096..=4096)
 }
 
-/// Whether a user or a group may be called so.
+/// Whether `name` is valid for a user or a group.
 pub(super) fn is_name(name: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
     let bytes = name.as_bytes();
@@ -76,7 +76,7 @@ pub(crate) fn check_password_hash(hash: &str) -> Result<(), Stop> {
     )
 }
 
-/// Who somebody is to an issuer. OpenID Connect allows a subject 255 letters.
+/// Validates an issuer and a subject. OpenID Connect limits a subject to 255 characters.
 pub(crate) fn check_identity(identity: &Identity) -> Result<(), Stop> {
     let plain = |text: &str, most: usize| (1..=most).contains(&text.len()) && !text.chars().any(char::is_control);
     let valid = plain(&identity.issuer, MAX_ISSUER_BYTES) && plain(&identity.subject, MAX_SUBJECT_BYTES);
@@ -85,13 +85,13 @@ pub(crate) fn check_identity(identity: &Identity) -> Result<(), Stop> {
     require(valid, RejectionKind::InvalidRequest, detail)
 }
 
-/// For how long a one-time code holds.
+/// Validates the lifetime of a one-time code.
 pub(crate) fn check_code_ttl(ttl_ms: u64) -> Result<(), Stop> {
     let bounded = (60_000..=30 * 24 * 60 * 60 * 1000).contains(&ttl_ms);
     require(bounded, RejectionKind::InvalidRequest, "a one-time code must be valid for 1 minute to 30 days")
 }
 
-/// What an access key is called, and its secret.
+/// Validates an access key's name and encrypted secret.
 pub(crate) fn check_key(name: &str, sealed: &[u8]) -> Result<(), Stop> {
     let named = (1..=MAX_KEY_NAME_BYTES).contains(&name.len()) && !name.chars().any(char::is_control);
     let detail = "the name of an access key or link must have 1 to 64 bytes and no control characters";
@@ -100,14 +100,14 @@ pub(crate) fn check_key(name: &str, sealed: &[u8]) -> Result<(), Stop> {
     require(sealed, RejectionKind::InvalidRequest, "an access key's encrypted secret must have 1 to 256 bytes")
 }
 
-/// For how long an access key holds.
+/// Validates the lifetime of an access key.
 pub(crate) fn check_key_ttl(ttl_ms: Option<u64>) -> Result<(), Stop> {
     let bounded = ttl_ms.is_none_or(|ttl_ms| (60_000..=MAX_POLICY_MS).contains(&ttl_ms));
     let detail = "an access key or link must expire in 1 minute to 10 years, or have no expiry";
     require(bounded, RejectionKind::InvalidRequest, detail)
 }
 
-/// The terms of a link. A key with terms works only as a link, because the other APIs do not check them.
+/// Validates the terms of a link. A key with terms works only as a link, because the other APIs do not check them.
 pub(crate) fn check_link_terms(terms: Option<&LinkTerms>, is_bound: bool, permission: Permission) -> Result<(), Stop> {
     let Some(terms) = terms else { return Ok(()) };
     let invalid = RejectionKind::InvalidRequest;
@@ -132,7 +132,7 @@ pub(crate) fn check_link_terms(terms: Option<&LinkTerms>, is_bound: bool, permis
     require(counted, invalid, "the download limit of a link must be 1 to 1,000,000, or absent")
 }
 
-/// Where a session was opened from, and by what.
+/// Validates a session's client address and user agent.
 pub(crate) fn check_origin(from: &str, agent: &str) -> Result<(), Stop> {
     let plain = |text: &str, most: usize| text.len() <= most && !text.chars().any(char::is_control);
     let detail = "the session's address or user agent is too long or contains control characters";
@@ -147,7 +147,7 @@ pub(crate) fn check_policy(policy: &Policy) -> Result<(), Stop> {
     let garbage = [policy.garbage_linger_ms, policy.garbage_grace_ms, policy.quarantine_ms()];
     let bounded = garbage.iter().all(|ms| *ms <= MAX_POLICY_MS);
     require(bounded, invalid, "garbage linger, grace and quarantine periods must be at most 10 years")?;
-    // A policy from before there were extents has none.
+    // A policy that predates extents has an extent size of 0.
     let sized = policy.extent_bytes == 0 || (min_extent_bytes()..=MAX_EXTENT_BYTES).contains(&policy.extent_bytes);
     let even = policy.extent_bytes.is_multiple_of(EXTENT_UNIT);
     require(sized && even, invalid, "extent_bytes must be 4 MiB to 1 GiB and a multiple of 64, or 0 for 64 MiB")?;
@@ -166,7 +166,7 @@ pub(crate) fn check_policy(policy: &Policy) -> Result<(), Stop> {
     )
 }
 
-/// How much may be kept, and for how long.
+/// Validates the number of retained versions and the retention periods.
 pub(super) fn check_kept(versions: u32, versions_ms: u64, trash_ms: u64) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     require(versions <= MAX_VERSIONS, invalid, "versions_keep is out of range: use 0 (no old versions) to 100000")?;
@@ -174,7 +174,7 @@ pub(super) fn check_kept(versions: u32, versions_ms: u64, trash_ms: u64) -> Resu
     require(bounded, invalid, "versions_ms or trash_ms is out of range: use 0 (no retention) to 10 years")
 }
 
-/// What no receipt can mend.
+/// Checks a new content for the errors that renewing a receipt cannot fix.
 pub(crate) fn check_content(new: &NewContent) -> Result<(), Stop> {
     check_content_type(&new.content_type)?;
     super::check_attributes(new.attributes.as_deref())?;
@@ -186,12 +186,12 @@ pub(crate) fn check_size(size: u64) -> Result<(), Stop> {
     require(size <= MAX_FILE_BYTES, RejectionKind::InvalidRequest, "the file is too large: the maximum size is 256 TiB")
 }
 
-/// A state of SHA-256 has eight words, a count, and a block that is not full.
+/// A SHA-256 state consists of eight words, a count and a partial block.
 pub(crate) fn check_hash_state(state: &[u8]) -> Result<(), Stop> {
     require((1..=256).contains(&state.len()), RejectionKind::InvalidRequest, "the hash state must have 1 to 256 bytes")
 }
 
-/// The shape of an extent that an upload adds. An empty one is a file without bytes.
+/// Validates an extent that an upload adds. An empty extent represents an empty file.
 pub(crate) fn check_extent(new: &NewExtent) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     require(new.size <= MAX_EXTENT_BYTES, invalid, "an extent must be at most 1 GiB")?;

@@ -1,4 +1,5 @@
-//! What a read-only key may see beyond the current files. A download link is such a key, and anybody may hold it.
+//! Limits what a read-only key may see beyond the current files. A download link is such a key, and anybody may hold
+//! it.
 
 use super::reach::{access_through, locate};
 use crate::iam::Action;
@@ -22,7 +23,7 @@ pub(crate) fn check_not_link(store: &dyn ReadStore, scope: Option<&Scope>) -> Re
     scope.map_or(Ok(()), |scope| require(!is_link(store, scope)?, RejectionKind::Forbidden, detail))
 }
 
-/// Whether an S3 action shows what a link must not. Clients read the other settings before they download.
+/// Whether an S3 action reveals data that a link must not see. Clients read the other settings before they download.
 pub(super) fn is_closed_to_links(action: Action, bucket: Option<&Bucket>) -> bool {
     match action {
         Action::GetBucketPolicy | Action::ListBucketMultipartUploads | Action::ListMultipartUploadParts => true,

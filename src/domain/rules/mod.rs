@@ -106,12 +106,12 @@ use super::tables::Counter;
 use super::terms::{FileRef, Precondition};
 use super::{Fault, ReadStore, RejectionKind, UserId};
 
-/// Whether nobody ever had an account.
+/// Whether no account or entry has ever been created.
 pub(crate) fn is_unused(store: &dyn ReadStore) -> Result<bool, Fault> {
     Ok(Counter::User.peek(store)? == 1 && Counter::File.peek(store)? == FIRST_FILE_ID)
 }
 
-/// What an update needs but for its new content.
+/// Resolves a file and checks everything about an update except its new content.
 pub(crate) fn allow_update(
     store: &dyn ReadStore,
     user: UserId,
@@ -127,7 +127,7 @@ pub(crate) fn allow_update(
     Ok(reached)
 }
 
-/// Whether a file that was reached may get a new version.
+/// Checks the permission, locks and precondition for a new version of a file.
 pub(crate) fn check_update(
     store: &dyn ReadStore,
     user: UserId,

@@ -45,7 +45,7 @@ pub(crate) fn check_destroy(version: &FileVersion, clocks: Clocks, bypass_govern
     attributes.retain_until.map_or(Ok(()), |retain| check_release(&retain, clocks, bypass_governance))
 }
 
-/// The same for a folder object. Any other entry passes.
+/// Decides whether a folder object may be destroyed. Any other entry passes.
 pub(crate) fn check_destroy_folder(entry: &Entry, clocks: Clocks, bypass_governance: bool) -> Result<(), Stop> {
     let Some(attributes) = entry.folder_attributes() else { return Ok(()) };
     let is_retained =

@@ -1,11 +1,11 @@
-//! Which parts an upload may have, and which lists of them may be completed.
+//! Validates the parts of a multipart upload and the list that completes it.
 
 use crate::rows::{Part, PartDigest, Parts, Upload};
 use crate::stop::{Stop, astray, reject, require};
 use crate::terms::{MAX_PARTS, Policy};
 use crate::{ContentId, ReadStore, RejectionKind, UserId};
 
-/// An upload in parts of this user that has neither come to its end nor been given up.
+/// The user's multipart upload, unless it has been completed or aborted.
 pub(crate) fn known_parts(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<(Upload, Parts), Stop> {
     let upload = super::known_upload(store, user, id)?;
     match upload.parts {
@@ -17,14 +17,14 @@ pub(crate) fn known_parts(store: &dyn ReadStore, user: UserId, id: ContentId) ->
     }
 }
 
-/// Whether a part of that number may come.
+/// Checks that the upload accepts a part with this number.
 pub(crate) fn check_open_for(parts: &Parts, number: u32) -> Result<(), Stop> {
     check_part_number(number)?;
     let detail = "this upload is being completed and accepts no more parts: start a new upload";
     require(parts.completing.is_none(), RejectionKind::ChangeUnderWay, detail)
 }
 
-/// The refusal of a list of parts where there is another one.
+/// The rejection for an upload that is already being completed with a different list.
 pub(crate) fn other_list() -> Stop {
     let detail =
         "this upload is being completed with a different list of parts: repeat that list, or start a new upload";
@@ -36,7 +36,7 @@ pub(crate) fn check_part_number(number: u32) -> Result<(), Stop> {
     require(valid, RejectionKind::InvalidRequest, "a part number must be 1 to 10000")
 }
 
-/// What can be told of a list of parts without looking at any: their numbers and digests.
+/// Validates the length, numbers and order of a list of parts, without reading the parts.
 pub(crate) fn check_list(list: &[(u32, PartDigest)]) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     require(!list.is_empty(), invalid, "the list of parts is empty: list the parts that make up the file")?;
@@ -50,7 +50,7 @@ pub(crate) fn check_list(list: &[(u32, PartDigest)]) -> Result<(), Stop> {
     )
 }
 
-/// Whether a part is the one that a list names, and may stand where it does.
+/// Checks that a listed part exists, has the listed digest, and is large enough for its position.
 pub(crate) fn check_listed(
     policy: &Policy,
     (number, digest): (u32, PartDigest),
@@ -81,7 +81,7 @@ pub(crate) fn check_listed(
     Ok(())
 }
 
-/// What a list names has gone, though the upload has not changed since.
+/// The error for a listed part that is missing although the upload has not changed since validation.
 pub(crate) fn gone(number: u32) -> Stop {
     astray(format!("part {number} of an upload that is being completed is missing"))
 }

@@ -30,7 +30,8 @@ pub(crate) fn check_edit(edit: &Edit, size: u64) -> Result<u64, Stop> {
     Ok(new)
 }
 
-/// Of `shared` bytes before `end`, at least how many an edit leaves alone, and where those end.
+/// Given `shared` bytes before the offset `end`, returns a lower bound of those that an edit leaves unchanged, and
+/// their new end.
 pub(crate) fn still_shared(edit: &Edit, shared: u64, end: u64) -> (u64, u64) {
     let kept = end.min(edit.truncate.unwrap_or(end));
     let ranges = edit.holes.iter().chain(&edit.writes);
@@ -81,7 +82,8 @@ pub(crate) fn own_draft(store: &dyn ReadStore, user: UserId, id: u64) -> Result<
     draft.ok_or_else(|| reject(RejectionKind::NotFound, "the draft does not exist or has expired: open a new one"))
 }
 
-/// A lease holds until the command that ends it has released its locks, so its holder and the next one never overlap.
+/// The caller's lease. It is valid until the command that ends it has released its locks, so its holder and the next
+/// one never overlap.
 pub(crate) fn own_lease(store: &dyn ReadStore, user: UserId, id: u64) -> Result<Lease, Stop> {
     caller(store, user)?;
     let lease = tables::lease(store, user, id)?.filter(|lease| !lease.has_ended && lease.key == acting_key(store));

@@ -1,4 +1,4 @@
-//! What properties an entry may have.
+//! Validates user-defined properties.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +7,9 @@ use crate::rows::{Property, PropertySum};
 use crate::stop::{Stop, reject, require};
 use crate::tables::MAX_PROPERTIES;
 
-/// Names and values of one entry.
+/// Maximum total size of one entry's property names and values.
 const MAX_BYTES: usize = 64 * 1024;
-/// A namespace and a name in it.
+/// Maximum size of a name, including its namespace.
 const MAX_NAME_BYTES: usize = 512;
 
 pub(crate) fn check_property_name(name: &str) -> Result<(), Stop> {
@@ -21,7 +21,7 @@ pub(crate) fn check_property_name(name: &str) -> Result<(), Stop> {
     )
 }
 
-/// What can be told from a change alone.
+/// Validates a change without reading the existing properties.
 pub(crate) fn check_properties(set: &[Property], remove: &[String]) -> Result<(), Stop> {
     let invalid = RejectionKind::InvalidRequest;
     let some = !set.is_empty() || !remove.is_empty();
@@ -41,7 +41,7 @@ pub(crate) fn check_properties(set: &[Property], remove: &[String]) -> Result<()
     check_property_sum(&sum)
 }
 
-/// Whether an entry may have so many.
+/// Checks the number and total size of an entry's properties.
 pub(crate) fn check_property_sum(sum: &PropertySum) -> Result<(), Stop> {
     require(
         sum.names as usize <= MAX_PROPERTIES && sum.bytes as usize <= MAX_BYTES,

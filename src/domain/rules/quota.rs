@@ -1,11 +1,11 @@
-//! What a user may have.
+//! Quota checks.
 
 use crate::RejectionKind;
 use crate::rows::Usage;
 use crate::stop::{Stop, reject};
 use crate::terms::Policy;
 
-/// How many bytes more may come into a user's tree.
+/// The bytes that may still be added to a user's tree; `u64::MAX` without a quota.
 pub(crate) fn room(usage: &Usage, policy: &Policy) -> u64 {
     match usage.max_bytes.unwrap_or(policy.quota_bytes) {
         0 => u64::MAX,
@@ -13,8 +13,8 @@ pub(crate) fn room(usage: &Usage, policy: &Policy) -> u64 {
     }
 }
 
-/// Refuses what would exceed the bounds of a tree's owner. What brings no more of a kind is not held to the bound of that
-/// kind, so that a bound below what is there takes nothing away.
+/// Refuses a change that would exceed the owner's quota. Each limit applies only if the change adds bytes or files
+/// respectively, so a user who is over quota can still make other changes.
 pub(crate) fn check_room(usage: &Usage, policy: &Policy, bytes: u64, files: u64) -> Result<(), Stop> {
     let over = |used: u64, more: u64, own: Option<u64>, default: u64| {
         let most = own.unwrap_or(default);

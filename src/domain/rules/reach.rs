@@ -1,4 +1,4 @@
-//! How a user gets to an entry, and with what rights.
+//! Resolves a path or an id to an entry, and determines the user's access to it.
 
 use super::denial::{Denials, refuse_if};
 use super::receiver::Receiver;
@@ -16,13 +16,13 @@ use crate::{Fault, FileId, FilePath, Permission, ReadStore, RejectionKind, Scope
 pub(crate) struct Reached {
     pub(crate) entry: Entry,
     pub(crate) path: FilePath,
-    /// By a grant on the entry or on anything above it.
+    /// The access from ownership, or from a grant on the entry or an ancestor.
     pub(crate) access: Access,
-    /// By a grant on what is above it alone: it is what counts where the entry is taken out of its directory.
+    /// The access from the ancestors alone. It decides whether the entry may be removed from its directory.
     pub(crate) inherited: Option<Access>,
-    /// The directories that it is in, the nearest first.
+    /// The entry's ancestors, nearest first.
     pub(crate) above: Vec<FileId>,
-    /// Whether it is the user's own, whatever an access key leaves of that.
+    /// Whether the user owns the entry, regardless of an access key's restrictions.
     pub(crate) is_own: bool,
 }
 
@@ -35,7 +35,7 @@ impl Reached {
         self.access >= Access::Write
     }
 
-    /// The directories that it is in, the nearest first; of a directory, first that itself.
+    /// The entry itself if it is a directory, then its ancestors, nearest first.
     pub(crate) fn directories(&self) -> impl Iterator<Item = FileId> {
         let own = self.entry.is_directory().then_some(self.entry.file_id);
         own.into_iter().chain(self.above.iter().copied())
@@ -46,7 +46,7 @@ impl Reached {
         self.inherited.is_some_and(|access| access >= Access::Write)
     }
 
-    /// The top-level entry that it is, or is in. `None` for a root.
+    /// The top-level entry that is or contains this entry. `None` for a root.
     pub(super) fn top_level(&self) -> Option<FileId> {
         match self.above[..] {
             [] => None,
@@ -67,21 +67,21 @@ impl Reached {
     }
 }
 
-/// The same words whether nothing is there or the user must not know that something is.
+/// The rejection is the same for a missing entry and for one that the user must not see.
 pub(crate) fn not_found() -> Stop {
     reject(RejectionKind::NotFound, "there is no such file or directory, or it is not shared with you: check the path")
 }
 
-/// The account of a caller in person: what begins with this is for no program.
+/// The caller's account, for operations that need a login. Refuses access keys.
 pub(crate) fn account(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
     require(store.scope().is_none(), RejectionKind::Forbidden, NOT_BY_KEY)?;
     caller(store, user)
 }
 
-/// What a program is told that wants to do more than programs may.
+/// The error message for an operation that access keys may not perform.
 pub const NOT_BY_KEY: &str = "an access key cannot be used for this operation: log in as the user";
 
-/// The caller's account, whoever acts for it.
+/// The caller's enabled account, for a login or an access key.
 pub(crate) fn caller(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> {
     let user = tables::user(store, user)?
         .ok_or_else(|| reject(RejectionKind::Unauthenticated, "there is no such account: log in again"))?;
@@ -89,7 +89,7 @@ pub(crate) fn caller(store: &dyn ReadStore, user: UserId) -> Result<User, Stop> 
     Ok(user)
 }
 
-/// The account in whose tree a path is.
+/// The account that owns the tree of a path.
 pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<User, Stop> {
     let caller = caller(store, user)?;
     match &at.owner {
@@ -97,7 +97,7 @@ pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Resu
         Some(name) if *name == caller.username => Ok(caller),
         Some(name) => {
             let id = tables::user_id(store, name)?.ok_or_else(not_found)?;
-            // What it had is in its heir's tree.
+            // The account's files are now in its heir's tree.
             if tables::removal(store, id)?.is_some() {
                 return Err(not_found());
             }
@@ -107,7 +107,7 @@ pub(super) fn tree_of(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Resu
     }
 }
 
-/// What `user` may do with what is in all of these directories, which are in the tree of `owner`.
+/// The access that `user` inherits from `ancestors`, which are in the tree of `owner`.
 pub(super) fn access_through(
     store: &dyn ReadStore,
     user: UserId,
@@ -121,7 +121,8 @@ pub(super) fn access_through(
     })
 }
 
-/// The same for what is in a directory with which the user may do `above`. Who asks for many entries does so as one receiver.
+/// The access to a child of a directory on which the user has the access `inherited`. Reuse one `recipient` for many
+/// entries.
 pub(crate) fn access_below(
     store: &dyn ReadStore,
     receiver: &Receiver,
@@ -133,7 +134,8 @@ pub(crate) fn access_below(
     Ok(own.map_or(above, |own| own.max(above)))
 }
 
-/// The best that the user was given on any of `ids`, all in the tree of `owner`, whatever an access key leaves of it.
+/// The highest access that the user has on any of `ids`, all in the tree of `owner`, ignoring an access key's
+/// restrictions.
 pub(super) fn given(
     store: &dyn ReadStore,
     receiver: &Receiver,
@@ -141,7 +143,7 @@ pub(super) fn given(
     ids: &[FileId],
 ) -> Result<Option<Access>, Fault> {
     let user = receiver.user;
-    // What is being handed over is its heir's at once.
+    // An heir owns a removed account's entries as soon as the handover begins.
     if user == owner || tables::removal(store, owner)?.is_some_and(|removal| removal.heir == user) {
         return Ok(Some(Access::Owner));
     }
@@ -170,7 +172,8 @@ pub(crate) fn reach(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Resu
     }
 }
 
-/// The entry that a request names, whoever may read it: for an admin, who has to know that it is there.
+/// The entry that a request names, without checking the user's permission. Admin operations use it to find their
+/// target.
 pub(crate) fn find(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Entry, Stop> {
     match file {
         FileRef::Id(id) => {
@@ -200,14 +203,13 @@ fn walk_down(store: &dyn ReadStore, user: UserId, owner: &User, at: &PathRef) ->
     judge(store, user, entry, at.path.clone(), above)
 }
 
-/// A file reached by its id is still reached through its ancestors: what they give counts, and in the
-/// trash nothing is found.
+/// Resolves an id through the entry's ancestors, so their grants apply and entries in the trash are not found.
 pub(crate) fn reach_id(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<Reached, Stop> {
     caller(store, user)?;
     trace(store, user, id)
 }
 
-/// The same for an account that nobody need act as.
+/// As `resolve_id`, without requiring that the account exists and is enabled.
 pub(crate) fn trace(store: &dyn ReadStore, user: UserId, id: FileId) -> Result<Reached, Stop> {
     let (entry, path, above) = locate(store, id)?;
     judge(store, user, entry, path, above)
@@ -236,7 +238,7 @@ pub(super) fn locate(store: &dyn ReadStore, id: FileId) -> Result<(Entry, FilePa
     Ok((entry, path, above))
 }
 
-/// Decides what the user may do with an entry. `above` lists its directories, the nearest first.
+/// Decides the user's access to an entry. `ancestors` is ordered nearest first.
 pub(super) fn judge(
     store: &dyn ReadStore,
     user: UserId,
@@ -251,7 +253,8 @@ pub(super) fn judge(
     restrict(reached, &denials)
 }
 
-/// The access that ownership, shares and the access key give. `inherited` is [`given`] for `above`.
+/// The access that ownership, shares and the access key give. `inherited` is the result of `granted_access` for
+/// `ancestors`.
 pub(super) fn judge_shares(
     store: &dyn ReadStore,
     receiver: &Receiver,
@@ -260,7 +263,7 @@ pub(super) fn judge_shares(
     above: Vec<FileId>,
     inherited: Option<Access>,
 ) -> Result<Reached, Stop> {
-    // Nothing that is given on the entry itself is more.
+    // A grant on the entry itself cannot exceed inherited write access.
     let all = inherited >= Some(Access::Write);
     let own = if all { None } else { given(store, receiver, entry.owner, &[entry.file_id])? };
     let access = inherited.max(own).ok_or_else(not_found)?;
@@ -291,7 +294,7 @@ pub(super) fn restrict(mut reached: Reached, denials: &Denials) -> Result<Reache
     Ok(reached)
 }
 
-/// Refuses an action that the bucket's policy denies. Reaching an entry covers only getting, putting and deleting it.
+/// Refuses an action that the bucket's policy denies. Resolving an entry covers only getting, putting and deleting it.
 pub(crate) fn check_not_denied(
     store: &dyn ReadStore,
     user: UserId,
@@ -301,7 +304,7 @@ pub(crate) fn check_not_denied(
     refuse_if(reached.denials(store, user)?.is_some_and(|denials| reached.is_denied(&denials, action)), action)
 }
 
-/// What an access key leaves of it. What it is bound to stays where it is.
+/// Restricts access to an access key's scope. The key cannot move or delete the entry that it is bound to.
 fn within(reached: Reached, scope: &Scope, user: UserId) -> Option<Reached> {
     let inside = scope.holds(user, &reached.above);
     let bound = scope.user == user && scope.bound_to == Some(reached.entry.file_id);
@@ -312,9 +315,9 @@ fn within(reached: Reached, scope: &Scope, user: UserId) -> Option<Reached> {
     })
 }
 
-/// What a request names, or a directory that leads to what an access key is bound to: who walks down from the root
-/// finds the way. Of such a directory nothing may be told but that it is there, and of what is in it the one that leads on,
-/// which comes with it.
+/// As `resolve`, but also finds the ancestors of the entry that the access key is bound to, so that a client can
+/// navigate from the root. For such an ancestor it also returns the child that leads to the bound entry. Only the
+/// ancestor's existence and that child may be revealed.
 pub(crate) fn reach_or_pass(
     store: &dyn ReadStore,
     user: UserId,
@@ -347,8 +350,7 @@ pub(crate) fn listable(store: &dyn ReadStore, user: UserId, file: &FileRef) -> R
     }
 }
 
-/// Where all begins that is the user's own, or what an access key is bound to. Nothing where that is out of
-/// reach.
+/// The user's root, or the entry that the access key is bound to. `None` if that entry is inaccessible.
 pub(crate) fn top(store: &dyn ReadStore, user: UserId) -> Result<Option<Reached>, Stop> {
     let root = caller(store, user)?.root;
     let top = store.scope().and_then(|scope| scope.bound_to).unwrap_or(root);

@@ -1,4 +1,4 @@
-//! Users as those to whom others have given something: in person, or by a group.
+//! Looks up the grants that a user has, directly or through groups.
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use super::group_grants::GroupGrants;
 use crate::{Fault, FileId, GroupId, Permission, ReadStore, UserId, tables};
 
-/// So many groups are asked for one by one. For who is in more it is first read whom the entry was shared with, which mostly is
-/// nobody.
+/// Up to this many groups are looked up one by one. For a user in more groups, the entry's grantees are read first,
+/// since most entries have none.
 const FEW: usize = 4;
 
-/// A user with the groups that the user is in. These are read when a grant is looked for, and once: who is in none pays one
-/// read, however long the page is that is made.
+/// A user and the user's groups. The groups are read once, at the first lookup of a grant, so a user without groups
+/// costs one extra read per page.
 #[derive(Debug)]
 pub(crate) struct Receiver {
     pub(super) user: UserId,
@@ -37,7 +37,7 @@ impl Receiver {
         Ok(1 + if groups > FEW { 2 + 3 * tables::grantees(store, id, groups)?.len() } else { groups })
     }
 
-    /// The best that was given on an entry itself.
+    /// The highest permission granted on the entry itself.
     pub(super) fn granted(&self, store: &dyn ReadStore, id: FileId) -> Result<Option<Permission>, Fault> {
         let own = tables::grant(store, self.user, id)?;
         if own == Some(Permission::Write) {
@@ -62,7 +62,7 @@ impl Receiver {
         Ok(best?.or(own))
     }
 
-    /// At most `limit` of what was shared with the user, by id, from `from` on; each once, by however many it was.
+    /// At most `limit` distinct entries that are shared with the user, sorted by id and starting at `from`.
     pub(crate) fn received(&self, store: &dyn ReadStore, from: FileId, limit: usize) -> Result<Vec<FileId>, Fault> {
         let mut found = BTreeSet::new();
         let groups = self.groups(store)?.iter().map(|group| group.grantee());
@@ -85,7 +85,7 @@ fn best_of(store: &dyn ReadStore, groups: &[GroupId], id: FileId) -> Result<Opti
     Ok(best)
 }
 
-/// At most `limit` of what one was given and has accepted, by id, from `from` on.
+/// At most `limit` entries on which `grantee` has an accepted grant, sorted by id and starting at `from`.
 fn accepted(store: &dyn ReadStore, grantee: UserId, mut from: FileId, limit: usize) -> Result<Vec<FileId>, Fault> {
     let mut found = Vec::new();
     loop {
@@ -102,8 +102,8 @@ fn accepted(store: &dyn ReadStore, grantee: UserId, mut from: FileId, limit: usi
     Ok(found)
 }
 
-/// Whether what one user shares with another waits until that one has accepted it: where that one wants it so, and no group has
-/// both.
+/// Whether a new share stays pending until it is accepted: the recipient has chosen that, and has no group in common
+/// with the owner.
 pub(crate) fn waits_for_answer(store: &dyn ReadStore, giver: UserId, receiver: UserId) -> Result<bool, Fault> {
     if !tables::user(store, receiver)?.is_some_and(|user| user.asks_first) {
         return Ok(false);

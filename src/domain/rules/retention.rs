@@ -1,4 +1,5 @@
-//! For how long something is kept: the nearest directory that says counts, value by value, and else the policy.
+//! Retention of old versions and deleted entries. Each value comes from the nearest directory that sets it, or else
+//! from the policy.
 
 use super::limits::check_kept;
 use super::reach::Reached;
@@ -8,10 +9,10 @@ use crate::tables::{self, MAX_RETENTIONS};
 use crate::terms::{FileRef, Policy};
 use crate::{Fault, FileId, ReadStore, RejectionKind, UserId};
 
-/// The most directories of one tree with values of their own.
+/// Maximum directories with retention settings in one tree.
 const MAX_OF_ONE: usize = 100;
 
-/// What counts for an entry, or for what is in a directory.
+/// The retention values that apply to an entry, or to a directory's children.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Retained {
     pub(crate) versions_keep: u32,
@@ -20,14 +21,14 @@ pub(crate) struct Retained {
 }
 
 impl Retained {
-    /// Whether an update keeps what was there before.
+    /// Whether an update retains the previous version.
     pub(crate) fn keeps_versions(&self) -> bool {
         self.versions_keep > 0 && self.versions_ms > 0
     }
 }
 
-/// What counts below these directories, of which each is in the next one. The table is held in memory: where it is asked for
-/// each of them, the storage is not.
+/// The retention that applies below `directories`, which are given nearest first. The table is held in memory, so this
+/// reads nothing from disk.
 pub(crate) fn retained(
     store: &dyn ReadStore,
     policy: &Policy,
@@ -48,7 +49,7 @@ pub(crate) fn retained(
     })
 }
 
-/// The directory whose values a user may set.
+/// Resolves a directory whose retention the user may set.
 pub(crate) fn retaining(store: &dyn ReadStore, user: UserId, file: &FileRef) -> Result<Reached, Stop> {
     let reached = super::reach(store, user, file)?;
     require(reached.is_owner(), RejectionKind::Forbidden, "only the owner can set a retention rule: ask the owner")?;
@@ -60,12 +61,12 @@ pub(crate) fn retaining(store: &dyn ReadStore, user: UserId, file: &FileRef) -> 
     Ok(reached)
 }
 
-/// What can be told from the values alone.
+/// Checks that the values are within their limits.
 pub(crate) fn check_retention(row: &Retention) -> Result<(), Stop> {
     check_kept(row.versions_keep.unwrap_or(0), row.versions_ms.unwrap_or(0), row.trash_ms.unwrap_or(0))
 }
 
-/// Whether one more directory of this owner may have values of its own.
+/// Checks that the owner and the cluster may have one more retention rule.
 pub(crate) fn check_more_retention(store: &dyn ReadStore, owner: UserId) -> Result<(), Stop> {
     let rows = tables::retentions(store)?;
     let refused = |detail: String| Err(reject(RejectionKind::QuotaExceeded, detail));

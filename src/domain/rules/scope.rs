@@ -1,11 +1,11 @@
-//! What programs may do, by the keys that their users gave them.
+//! Validates access keys and sessions, and restricts the commands that a key may send.
 
 use super::reach::{NOT_BY_KEY, caller};
 use crate::rows::{DOOMED, ProgramKey, User};
 use crate::stop::{Stop, reject, require};
 use crate::{AccessKey, ClusterTime, Command, Permission, ReadStore, RejectionKind, Scope, Sha256, UserId, tables};
 
-/// An access key that holds, and whose it is.
+/// A valid access key and its user.
 pub(crate) fn standing_key(
     store: &dyn ReadStore,
     key: AccessKey,
@@ -24,26 +24,26 @@ pub(crate) fn standing_key(
     Ok((row, user))
 }
 
-/// Refuses who asks under a login that has ended.
+/// Refuses a request whose session has ended.
 pub(crate) fn standing_session(store: &dyn ReadStore, token_hash: &Sha256, now: ClusterTime) -> Result<(), Stop> {
     let holds = tables::token(store, token_hash)?.is_some_and(|token| token.expires_at > now);
     let detail = "the session is invalid or has expired: log in again";
     require(holds, RejectionKind::Unauthenticated, detail)
 }
 
-/// Within what bounds a program acts by a key.
+/// The scope of the requests made with a key.
 pub(crate) fn scope_of(key: AccessKey, row: &ProgramKey) -> Scope {
     let upload_only = row.terms.as_ref().is_some_and(|terms| terms.uploads.is_some());
     let ProgramKey { user, bound_to, permission, manage, .. } = *row;
     Scope { key, user, bound_to, permission, upload_only, manage, author: user, authorized_in: None }
 }
 
-/// Who really makes a change that `user` is named for. User 0 stands for an anonymous client.
+/// The actual author of a change that runs as `user`. User 0 stands for an anonymous client.
 pub(crate) fn author(store: &dyn ReadStore, user: UserId) -> UserId {
     store.scope().filter(|scope| scope.user == user).map_or(user, |scope| scope.author)
 }
 
-/// Refuses what no program may do, or not by this key.
+/// Refuses a command that is closed to all access keys, or to this one.
 pub(crate) fn check_by_key(command: &Command, scope: &Scope) -> Result<(), Stop> {
     require(command.is_for_programs(), RejectionKind::Forbidden, NOT_BY_KEY)?;
     let is_allowed = !scope.upload_only || super::upload_link::only_adds_a_file(command);

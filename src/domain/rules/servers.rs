@@ -4,7 +4,7 @@ use crate::RejectionKind;
 use crate::rows::{Server, ServerState};
 use crate::stop::{Stop, reject, require};
 
-/// Refuses unless the server is down or draining, and no record names a copy on it.
+/// Refuses unless the server is down or draining, and has no recorded copies.
 pub(crate) fn check_removable(server: &Server) -> Result<(), Stop> {
     require(
         server.state != ServerState::Up,

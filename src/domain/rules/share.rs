@@ -1,4 +1,4 @@
-//! Sharing is the owner's right alone.
+//! Rules for sharing. Only an entry's owner may share it.
 
 use super::reach::{Reached, reach};
 use crate::rows::User;
@@ -6,16 +6,16 @@ use crate::stop::{Stop, astray, reject, require};
 use crate::terms::FileRef;
 use crate::{ReadStore, RejectionKind, UserId, tables};
 
-/// Whom something is, or was, shared with.
+/// The user or group of a share.
 #[derive(Clone, Debug)]
 pub(crate) struct Grantee {
-    /// An account's, or a group's.
+    /// A user id, or a group's grantee id.
     pub(crate) id: UserId,
     pub(crate) name: String,
     pub(crate) is_group: bool,
 }
 
-/// An entry that a user may share, and the one whom it is, or was, shared with.
+/// Resolves an entry that the user may share, and the named grantee.
 pub(crate) fn shareable(
     store: &dyn ReadStore,
     user: UserId,
@@ -31,7 +31,7 @@ pub(crate) fn shareable(
     Ok((reached, Grantee { id: user.user_id, name: user.username, is_group: false }))
 }
 
-/// An account that somebody names who need be no admin.
+/// Looks up an account for any caller. `missing_detail` is the error message if it does not exist.
 pub(crate) fn user_called(store: &dyn ReadStore, name: &str, nobody: &str) -> Result<User, Stop> {
     let id = tables::user_id(store, name)?.ok_or_else(|| reject(RejectionKind::NotFound, nobody))?;
     let removed = tables::removal(store, id)?.is_some();

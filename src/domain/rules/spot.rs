@@ -1,4 +1,4 @@
-//! The place for something new.
+//! Resolves and checks the path at which an entry is to be created.
 
 use super::denial::{Denials, refuse_if};
 use super::hold::{InTheWay, Tokens, check_held, has_strict_locks};
@@ -11,28 +11,28 @@ use crate::stop::{Stop, reject, require};
 use crate::terms::{LockProof, PathRef, Replace};
 use crate::{FileId, FilePath, ReadStore, RejectionKind, UserId, tables};
 
-/// A path where nothing is yet, and where the user may put something.
+/// A path that does not exist yet, and at which the user may create an entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Spot {
-    /// Whose tree it is in.
+    /// The owner of the tree.
     pub(crate) owner: UserId,
     pub(crate) path: FilePath,
-    /// The deepest directory on the way that is there.
+    /// The deepest existing directory on the path.
     pub(crate) nearest: Entry,
     /// The ids from the root to `nearest`.
     pub(crate) above: Vec<FileId>,
-    /// What the user may do with `nearest`, and so with what is made below it.
+    /// The user's access to `nearest`, which new entries below it inherit.
     pub(crate) access: Access,
 }
 
 impl Spot {
-    /// The components that are not there yet; never empty, the last one is the new entry's own.
+    /// The components that do not exist yet. Never empty: the last one is the new entry's name.
     pub(crate) fn missing(&self) -> &[String] {
         &self.path.components()[self.above.len() - 1..]
     }
 }
 
-/// How far paths reach below an entry, if they stay within bounds when it is at `path`.
+/// Checks that all paths below an entry stay within the limits if it moves to `path`, and returns its span.
 pub(crate) fn check_depth(path: &FilePath, entry: &Entry) -> Result<Span, Stop> {
     let below = match &entry.kind {
         EntryKind::Directory(span) => *span,
@@ -48,7 +48,7 @@ pub(crate) fn check_depth(path: &FilePath, entry: &Entry) -> Result<Span, Stop> 
     Ok(below)
 }
 
-/// What a user finds at a path where something is to come.
+/// The result of looking up a destination path.
 #[derive(Clone, Debug)]
 pub(crate) enum Found {
     Nothing(Spot),
@@ -67,8 +67,8 @@ impl Found {
     }
 }
 
-/// Finds the place for a new entry at a path. Parents that are missing will be made, so that what counts is the right
-/// to write in the deepest directory that is there, and that nobody else has locked which names it has.
+/// Checks that a new entry can be created at a path. Missing parents will be created, so this requires write access to
+/// the deepest existing directory, and no conflicting lock on its names.
 pub(crate) fn spot(store: &dyn ReadStore, user: UserId, at: &PathRef, shown: &[LockProof]) -> Result<Spot, Stop> {
     let spot = look(store, user, at)?.free()?;
     check_names(store, user, &spot, Tokens { relied: None, shown })?;
@@ -80,12 +80,13 @@ fn check_names(store: &dyn ReadStore, user: UserId, spot: &Spot, tokens: Tokens<
     InTheWay::default().names(store, directories)?.pass(store, user, tokens)
 }
 
-/// The same in the tree of an account that nobody need act as.
+/// Finds a vacant path in the tree of `owner`, whose account need not be enabled. Checks no locks.
 pub(crate) fn spot_in(store: &dyn ReadStore, owner: &User, at: &PathRef) -> Result<Spot, Stop> {
     look_in(store, owner.user_id, owner, at)?.free()
 }
 
-/// The place for a file at a path that was looked up: the free path, or the existing file if `replace` allows that.
+/// Checks that a file can be written at a path that was looked up: the path is vacant, or `replace` allows replacing
+/// its file.
 pub(crate) fn place_at(
     store: &dyn ReadStore,
     user: UserId,
@@ -118,7 +119,7 @@ pub(crate) fn directory_there() -> Stop {
     reject(RejectionKind::AlreadyExists, detail)
 }
 
-/// Whoever says what is there means it, also where nothing is.
+/// Refuses a request that expects a version or a lock although the file does not exist.
 pub(crate) fn check_absent(replace: &Replace) -> Result<(), Stop> {
     check_no_version(replace)?;
     let detail = "the file no longer exists, and its lock was released: omit the lock token to create the file";
@@ -130,7 +131,7 @@ fn check_no_version(replace: &Replace) -> Result<(), Stop> {
     require(replace.precondition.is_none(), RejectionKind::VersionConflict, detail)
 }
 
-/// Looks for what is at a path where something is to come.
+/// Looks up a destination path. A vacant path requires write access.
 pub(crate) fn look(store: &dyn ReadStore, user: UserId, at: &PathRef) -> Result<Found, Stop> {
     look_in(store, user, &tree_of(store, user, at)?, at)
 }

@@ -1,18 +1,18 @@
-//! Which upload a user may go on with.
+//! Decides which uploads a caller may resume.
 
 use crate::rows::Upload;
 use crate::stop::{Stop, reject, require};
 use crate::{ContentId, ReadStore, RejectionKind, UserId, tables};
 
-/// Whether whoever asks may go on with an upload of this user. A program goes on with what was begun in the directory that
-/// it is bound to, for what the upload will be named is judged at its end.
+/// Whether the caller may resume an upload of `user`. A bound access key may resume only uploads begun under the same
+/// binding; the destination itself is checked when the upload finishes.
 pub(crate) fn is_in_reach(store: &dyn ReadStore, user: UserId, upload: &Upload) -> bool {
     store
         .scope()
         .is_none_or(|scope| scope.user == user && (scope.bound_to.is_none() || scope.bound_to == upload.within))
 }
 
-/// An upload of this user that has neither come to its end nor been given up.
+/// The user's upload, unless it has been completed or aborted.
 pub(crate) fn known_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Upload, Stop> {
     let upload = tables::upload(store, user, id)?.filter(|upload| is_in_reach(store, user, upload));
     upload.ok_or_else(|| {
@@ -21,7 +21,7 @@ pub(crate) fn known_upload(store: &dyn ReadStore, user: UserId, id: ContentId) -
     })
 }
 
-/// The same of one whose bytes come in order.
+/// As `require_upload`, but refuses a multipart upload.
 pub(crate) fn known_stream(store: &dyn ReadStore, user: UserId, id: ContentId) -> Result<Upload, Stop> {
     let upload = known_upload(store, user, id)?;
     let detail = "this is a multipart upload: upload each part, then complete it with the list of parts";

@@ -19,7 +19,7 @@ use crate::rows::{AuditRow, ClusterInfo, Done, MemberKey};
 use crate::tables::{self, Class, Counter, Ending, keys};
 use crate::{Fault, Schema, Store, Table, UserId, WallTime};
 
-/// What a salvage does with a table.
+/// How a salvage treats a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TableRole {
     /// It is rebuilt from other tables.

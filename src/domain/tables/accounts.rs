@@ -10,7 +10,7 @@ pub(crate) fn invite(store: &dyn ReadStore, hash: &Sha256) -> Result<Option<Invi
     read(store, Table::Invites, &hash.0)
 }
 
-/// At most `limit` of all, in no particular order.
+/// At most `limit` invitations, in no particular order.
 pub(crate) fn invites(store: &dyn ReadStore, limit: usize) -> Result<Vec<(Sha256, Invite)>, Fault> {
     let rows = store.scan(Table::Invites, &[], None, limit)?;
     rows.into_iter()
@@ -50,14 +50,14 @@ pub(crate) fn keys_of(store: &dyn ReadStore, user: UserId, limit: usize) -> Resu
     rows.iter().map(|(key, _)| Ok(keys::read_access_key_by_user(key)?.1)).collect()
 }
 
-/// The most accounts that are removed at once: their rows are held in memory, and one look goes over all of them.
+/// Maximum concurrent account removals. Their rows are held in memory, and one scan reads them all.
 pub(crate) const MAX_REMOVALS: usize = 16;
 
 pub(crate) fn removal(store: &dyn ReadStore, user: UserId) -> Result<Option<Removal>, Fault> {
     read(store, Table::Removals, &keys::user(user))
 }
 
-/// All of them, by the id of the account.
+/// All removals in progress, sorted by user id.
 pub(crate) fn removals(store: &dyn ReadStore) -> Result<Vec<(UserId, Removal)>, Fault> {
     let rows = store.scan(Table::Removals, &[], None, MAX_REMOVALS)?;
     rows.iter()
@@ -81,18 +81,18 @@ pub(crate) fn put_audit_state(store: &mut dyn Store, state: &AuditState) -> Resu
     write(store, Table::Meta, keys::meta::AUDIT, state)
 }
 
-/// A row of the audit, as the bytes that its hash is of.
+/// The encoded audit row, over which its hash is computed.
 pub(crate) fn audit_bytes(store: &dyn ReadStore, number: u64) -> Result<Option<Vec<u8>>, Fault> {
     store.get(Table::Audit, &keys::audit(number))
 }
 
-/// At most `limit` rows of the audit from a number on, each as its bytes.
+/// At most `limit` encoded audit rows, starting at the number `from`.
 pub(crate) fn audit_from(store: &dyn ReadStore, from: u64, limit: usize) -> Result<Vec<(u64, Vec<u8>)>, Fault> {
     let rows = store.scan(Table::Audit, &keys::audit(from), None, limit)?;
     rows.into_iter().map(|(key, value)| Ok((keys::read_u64(&key, Table::Audit)?, value))).collect()
 }
 
-/// Writes a row, and answers with its bytes.
+/// Writes an audit row and returns its encoding.
 pub(crate) fn put_audit(store: &mut dyn Store, number: u64, row: &AuditRow) -> Result<Vec<u8>, Fault> {
     let bytes = row.to_bytes();
     store.put(Table::Audit, &keys::audit(number), &bytes)?;

@@ -1,14 +1,14 @@
-//! `Names`, `Bare` and `Children`: what is in a directory, which of it leads to a file, and how much it is.
+//! `Names`, `Bare` and `Children`: the names in each directory, and their counts.
 //!
-//! A name that is a file, or a directory with a file somewhere below it, stands in `Names`; that of a directory without
-//! stands in `Bare`, and goes over when the first file comes below it or the last one goes. So a walk for files reads
-//! `Names` alone and meets nothing but files and what leads to them, however many empty directories there are. A second
-//! table of all names that lead to files would do the same and would cost each file one row more. What hangs in the
-//! trash is in `Names`, whatever it is: nobody walks there for files.
+//! `Names` holds files and directories that have a file somewhere below them; `Bare` holds the other directories. A
+//! directory changes tables when it gains its first file or loses its last. A walk for files thus reads only `Names`,
+//! however many empty directories exist. An additional index would do the same, but cost one more row per file. The top
+//! entries of the trash are always in `Names`, because no such walk goes there.
 //!
 //! A deleted entry of a versioned bucket is in `DeletedNames` instead, and counts as neither.
 //!
-//! `Children` has the numbers. Whether a directory is empty is one get: a scan would pass over all that was deleted in it.
+//! `Children` holds the counts, so that one point read shows whether a directory is empty. A scan would have to skip
+//! the tombstones of its deleted names.
 
 use super::keys;
 use super::{entry, read, schema, write};
@@ -34,12 +34,12 @@ fn put(store: &mut dyn Store, directory: FileId, children: Children) -> Result<(
     write(store, Table::Children, &key, &children)
 }
 
-/// Whether the name of this entry leads to a file.
+/// Whether the entry is a file, or a directory with a file somewhere below it.
 pub(crate) fn is_filled(store: &dyn ReadStore, entry: &Entry) -> Result<bool, Fault> {
     Ok(!entry.is_directory() || number_of_children(store, entry.file_id)?.filled > 0)
 }
 
-/// Where names in this directory stand that lead to a file, or to none.
+/// The table that holds the name of a child of `parent`.
 fn table_of(parent: FileId, filled: bool) -> Table {
     if filled || parent == DOOMED || parent == BIN { Table::Names } else { Table::Bare }
 }
@@ -75,7 +75,7 @@ fn count_deleted(store: &mut dyn Store, directory: FileId, change: i64) -> Resul
     put(store, directory, children)
 }
 
-/// An entry comes under its parent.
+/// Adds an entry's name to its parent, and updates the counts.
 pub(super) fn come(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     if entry.deleted {
         write(store, Table::DeletedNames, &name_key(entry), &Number(entry.file_id.0))?;
@@ -93,7 +93,7 @@ pub(super) fn come(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     if filled { climb(store, entry.parent, Climb::Filled) } else { Ok(()) }
 }
 
-/// An entry goes from under its parent.
+/// Removes an entry's name from its parent, and updates the counts.
 pub(super) fn go(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     if entry.deleted {
         store.delete(Table::DeletedNames, &name_key(entry))?;
@@ -115,9 +115,9 @@ enum Climb {
     Emptied,
 }
 
-/// A directory has one more name that leads to a file, or one less. Where it is the first, or was the last, the
-/// directory's own name goes over to the other table, and the same is true of its parent. It goes no higher than a path
-/// reaches: what a restore brings may be deeper, or above itself.
+/// Records that a directory gained or lost a child that leads to a file. If that was the first or the last one, the
+/// directory's own name moves to the other table, and the change continues with its parent. The loop is limited to the
+/// maximum path depth, because restored rows may be deeper or cyclic.
 fn climb(store: &mut dyn Store, directory: FileId, climb: Climb) -> Result<(), Fault> {
     let mut at = directory;
     for _ in 0..=MAX_COMPONENTS {
@@ -129,7 +129,7 @@ fn climb(store: &mut dyn Store, directory: FileId, climb: Climb) -> Result<(), F
         children.filled = if filled { before.saturating_add(1) } else { before.saturating_sub(1) };
         let turns = (before == 0) != (children.filled == 0);
         put(store, at, children)?;
-        // A restored directory may come after what is in it.
+        // A restore may write a directory after its children.
         let Some(entry) = (if turns { entry(store, at)? } else { None }) else { break };
         if entry.parent != NO_PARENT {
             delete_name(store, &entry, !filled)?;

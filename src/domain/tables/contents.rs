@@ -10,7 +10,7 @@ pub(crate) fn content(store: &dyn ReadStore, id: ContentId) -> Result<Option<Con
     read(store, Table::Contents, &keys::content(id))
 }
 
-/// A content that another row names.
+/// A content that another row references. A missing row means that the index is inconsistent.
 pub(crate) fn known_content(store: &dyn ReadStore, id: ContentId) -> Result<Content, Stop> {
     content(store, id)?.ok_or_else(|| astray(format!("content {id} is referenced but missing")))
 }
@@ -23,7 +23,7 @@ pub(crate) fn delete_content(store: &mut dyn Store, id: ContentId) -> Result<(),
     store.delete(Table::Contents, &keys::content(id))
 }
 
-/// The extent that begins there.
+/// The extent that begins at `at`.
 pub(crate) fn extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<Extent>, Fault> {
     extent_in(store, content(store, at.content_id)?, at)
 }
@@ -32,17 +32,17 @@ fn extent_in(store: &dyn ReadStore, content: Option<Content>, at: ExtentAt) -> R
     Ok(match content.map(|content| content.layout) {
         Some(Layout::One(extent)) => (at.offset == 0).then_some(extent),
         Some(Layout::Many(_)) => read(store, Table::Extents, &keys::extent(at))?,
-        // They belong to the contents that it refers to.
+        // The extents belong to the referenced contents.
         Some(Layout::Pieces(_) | Layout::Slices(_)) | None => None,
     })
 }
 
-/// The same where something names its content.
+/// The extent that begins at `at`, unless its content is dead.
 pub(crate) fn live_extent(store: &dyn ReadStore, at: ExtentAt) -> Result<Option<Extent>, Fault> {
     extent_in(store, content(store, at.content_id)?.filter(|content| !content.is_dead()), at)
 }
 
-/// Changes an extent that is there.
+/// Updates an existing extent.
 pub(crate) fn put_extent(store: &mut dyn Store, at: ExtentAt, new: &Extent) -> Result<(), Fault> {
     let Some(mut content) = content(store, at.content_id)? else { return Ok(()) };
     match &mut content.layout {
@@ -55,7 +55,7 @@ pub(crate) fn put_extent(store: &mut dyn Store, at: ExtentAt, new: &Extent) -> R
     }
 }
 
-/// A new extent of a content that has rows for them.
+/// Adds an extent to a content whose extents have their own rows.
 pub(crate) fn add_extent(store: &mut dyn Store, at: ExtentAt, new: &Extent) -> Result<(), Fault> {
     write(store, Table::Extents, &keys::extent(at), new)
 }
@@ -64,7 +64,7 @@ pub(crate) fn delete_extent(store: &mut dyn Store, at: ExtentAt) -> Result<(), F
     store.delete(Table::Extents, &keys::extent(at))
 }
 
-/// At most `limit` extents of a content that has rows for them, from `offset` on.
+/// At most `limit` of a content's rows in `Extents`, starting at `offset`.
 pub(crate) fn extents_of(
     store: &dyn ReadStore,
     id: ContentId,
@@ -76,7 +76,7 @@ pub(crate) fn extents_of(
     rows.iter().map(|(key, value)| Ok((keys::read_extent(key, Table::Extents)?, Extent::from_bytes(value)?))).collect()
 }
 
-/// The same from the extent with that byte on.
+/// As `extents_of`, starting with the extent that contains the byte at `at`.
 pub(crate) fn extents_from(
     store: &dyn ReadStore,
     at: ExtentAt,
@@ -92,11 +92,12 @@ pub(crate) fn extents_from(
     }
 }
 
-/// Where and how large the first run from a byte on is.
+/// Returns the offset and size of the first extent or piece that starts at or after an offset.
 type FirstFrom<'a> = dyn Fn(u64) -> Result<Option<(u64, u64)>, Fault> + 'a;
 
-/// Where the extent or piece with a byte begins. Rows can only be looked for upwards, so it looks a usual extent's size below
-/// the byte, further down where there is nothing, and halves what lies between: extents may be as small as 64 bytes.
+/// The start of the extent or piece that contains `offset`. Scans only go forwards, so this starts one default extent
+/// size earlier, and doubles that distance until it finds a row. It then bisects, because extents may be as small as 64
+/// bytes.
 pub(super) fn start_of(offset: u64, first_from: &FirstFrom<'_>) -> Result<Option<u64>, Fault> {
     let first_from = |from| Ok::<_, Fault>(first_from(from)?.filter(|(start, _)| *start <= offset));
     let mut back: u64 = 64 << 20;
@@ -124,7 +125,8 @@ pub(super) fn start_of(offset: u64, first_from: &FirstFrom<'_>) -> Result<Option
     Ok(Some(start))
 }
 
-/// At most `limit` extents of all contents after `after`, in the order of their places, and whether there are no more.
+/// At most `limit` extents of all contents after `after`, sorted by content id and offset, and whether they are the
+/// last.
 pub(crate) fn extents_after(
     store: &dyn ReadStore,
     after: Option<ExtentAt>,
@@ -161,7 +163,7 @@ pub(crate) fn extents_after(
     Ok((found, false))
 }
 
-/// Lists a content that nothing names any more, to be reaped when it is due.
+/// Queues an unreferenced content, to be reaped at `due`.
 pub(crate) fn put_dead(store: &mut dyn Store, due: ClusterTime, id: ContentId, row: &Dead) -> Result<(), Fault> {
     let key = keys::dead(due, id);
     if key < dead_from(store)? {
@@ -174,7 +176,8 @@ pub(crate) fn delete_dead(store: &mut dyn Store, due: ClusterTime, id: ContentId
     store.delete(Table::Dead, &keys::dead(due, id))
 }
 
-/// Notes where the list begins now that some at its front were deleted at `now`. Others may have come meanwhile, in between.
+/// Records the new start of `Dead` after rows at its front were deleted at `now`. It scans for the start, because other
+/// rows may have been inserted among those.
 pub(crate) fn note_dead_from(store: &mut dyn Store, now: ClusterTime) -> Result<(), Fault> {
     let before = dead_from(store)?;
     let first = store.scan(Table::Dead, &before, None, 1)?;
@@ -182,8 +185,7 @@ pub(crate) fn note_dead_from(store: &mut dyn Store, now: ClusterTime) -> Result<
     if key == before { Ok(()) } else { put_dead_from(store, &key) }
 }
 
-/// Nothing is listed before this key. The search begins there: from the front it would pass over the tombstones of all that
-/// was ever reaped and is not compacted yet.
+/// A lower bound of the keys in `Dead`. Scans start here, to skip the uncompacted tombstones of reaped contents.
 pub(crate) fn dead_from(store: &dyn ReadStore) -> Result<Vec<u8>, Fault> {
     Ok(read::<Cursor>(store, Table::Meta, keys::meta::DEAD_FROM)?.map(|mark| mark.0).unwrap_or_default())
 }
@@ -192,8 +194,8 @@ fn put_dead_from(store: &mut dyn Store, key: &[u8]) -> Result<(), Fault> {
     write(store, Table::Meta, keys::meta::DEAD_FROM, &Cursor(key.to_vec()))
 }
 
-/// At most `limit` contents that nothing names and that are due at `now`, or that nothing named before `unread_before`:
-/// those of the longest time first.
+/// At most `limit` dead contents that are due at `now` or lost their last reference before `unread_before`, earliest
+/// first.
 pub(crate) fn dead(
     store: &dyn ReadStore,
     now: ClusterTime,

@@ -31,7 +31,7 @@ pub(crate) fn number_of_groups(store: &dyn ReadStore, limit: usize) -> Result<us
     Ok(store.scan(Table::GroupNames, &[], None, limit)?.len())
 }
 
-/// By their ids. Who is in none has no row.
+/// A user's groups, sorted by id. A user without groups has no row.
 pub(crate) fn groups_of(store: &dyn ReadStore, user: UserId) -> Result<Vec<GroupId>, Fault> {
     Ok(read::<GroupList>(store, Table::GroupsOf, &keys::user(user))?.unwrap_or_default().0)
 }

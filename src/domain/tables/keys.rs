@@ -1,5 +1,5 @@
-//! The layout of the keys. Integers are big-endian, so that the order of the bytes is the order of the numbers and
-//! every range that is asked for is one stretch of its table.
+//! The layout of the keys. Integers are big-endian, so that byte order is numeric order and every scan reads one
+//! contiguous range.
 //!
 //! Parts before the last have a fixed length, so no separator is needed and none can be forged by a name: in
 //! `parent/name` as text the children of `1` and of `10` would mingle, and a name could reach into another directory.
@@ -17,29 +17,29 @@ use crate::{
     Sha256, Table, UserId, Version,
 };
 
-/// The only row of a table that has one.
+/// The key of a table that has a single row.
 pub(crate) const ONLY: &[u8] = b"only";
 
 pub(crate) fn entry(id: FileId) -> [u8; 8] {
     id.0.to_be_bytes()
 }
 
-/// `Names`: parent (8), name. All children of a directory are one stretch, in the order of their names' bytes.
+/// `Names`: parent (8), name. A directory's children are contiguous, in the byte order of their names.
 pub(crate) fn name(parent: FileId, name: &str) -> Vec<u8> {
     [&parent.0.to_be_bytes()[..], name.as_bytes()].concat()
 }
 
-/// The name of an entry that is being removed: unique, because an id goes there once.
+/// The name of an entry that waits to be reaped. It is unique, because an entry is permanently deleted only once.
 pub(crate) fn doomed_name(id: FileId) -> String {
     format!("{:016x}", id.0)
 }
 
-/// The name of an entry in the bin: when it was deleted, and its id.
+/// The name of an entry in the trash: its deletion time and its id.
 pub(crate) fn binned_name(deleted_at: ClusterTime, id: FileId) -> String {
     format!("{:016x}{:016x}", deleted_at.0, id.0)
 }
 
-/// When an entry of that name in the bin was deleted; nothing where no entry there is called so.
+/// The deletion time in a trash name; `None` if `name` is not a valid trash name for `id`.
 pub(crate) fn read_binned_name(name: &str, id: FileId) -> Option<ClusterTime> {
     let deleted_at = ClusterTime(u64::from_str_radix(name.get(..16)?, 16).ok()?);
     (binned_name(deleted_at, id) == name).then_some(deleted_at)
@@ -54,7 +54,7 @@ pub(crate) fn read_content(key: &[u8]) -> Result<ContentId, Fault> {
     key.try_into().map(|id| ContentId(u128::from_be_bytes(id))).map_err(|_| bad(Table::Contents))
 }
 
-/// `Extents` and `Pieces`: content (16), offset (8): a content's are one stretch, in the order of its bytes.
+/// `Extents` and `Pieces`: content (16), offset (8). A content's rows are contiguous and sorted by offset.
 pub(crate) fn extent(at: ExtentAt) -> Vec<u8> {
     [&content(at.content_id)[..], &at.offset.to_be_bytes()].concat()
 }
@@ -73,7 +73,7 @@ pub(crate) fn read_member_key(key: &[u8]) -> Result<ServerUuid, Fault> {
     key.try_into().map(u128::from_be_bytes).map(ServerUuid).map_err(|_| bad(Table::MemberKeys))
 }
 
-/// `Parts`: upload (16), number (4): an upload's parts are one stretch, in the order of their numbers.
+/// `Parts`: upload (16), number (4). An upload's parts are contiguous and sorted by number.
 pub(crate) fn part(upload: ContentId, number: u32) -> Vec<u8> {
     [&content(upload)[..], &number.to_be_bytes()].concat()
 }
@@ -84,7 +84,7 @@ pub(crate) fn read_part(key: &[u8]) -> Result<(ContentId, u32), Fault> {
     Ok((ContentId(u128::from_be_bytes(*id)), number))
 }
 
-/// `Dead`: due when (8), content (16).
+/// `Dead`: due time (8), content (16).
 pub(crate) fn dead(due: ClusterTime, id: ContentId) -> Vec<u8> {
     [&due.0.to_be_bytes()[..], &content(id)].concat()
 }
@@ -94,7 +94,7 @@ pub(crate) fn read_dead(key: &[u8]) -> Result<(ClusterTime, ContentId), Fault> {
     Ok((ClusterTime(due), read_content(id)?))
 }
 
-/// `Uploads`: user (8), content (16): what one user is sending is one stretch.
+/// `Uploads`: user (8), content (16). A user's uploads are contiguous.
 pub(crate) fn upload(user: UserId, id: ContentId) -> Vec<u8> {
     [&user.0.to_be_bytes()[..], &content(id)].concat()
 }
@@ -115,7 +115,7 @@ pub(crate) fn read_pin(key: &[u8], table: Table) -> Result<(ContentId, UserId), 
     Ok((ContentId(u128::from_be_bytes(*id)), UserId(read_u64(user, table)?)))
 }
 
-/// `Versions`: file (8), version (8) from the highest down, since the newest are asked for first.
+/// `Versions`: file (8), version (8) in descending order, because the newest are read first.
 pub(crate) fn version(file: FileId, version: Version) -> [u8; 16] {
     pair(file.0, u64::MAX - version.0)
 }
@@ -136,7 +136,7 @@ pub(crate) fn read_property(key: &[u8]) -> Result<(FileId, String), Fault> {
     Ok((FileId(file), name))
 }
 
-/// `Trash`: owner (8), deleted when (8), file (8).
+/// `Trash`: owner (8), deletion time (8), file (8).
 pub(crate) fn trashed(owner: UserId, deleted_at: ClusterTime, file: FileId) -> Vec<u8> {
     [owner.0.to_be_bytes(), deleted_at.0.to_be_bytes(), file.0.to_be_bytes()].concat()
 }
@@ -199,12 +199,12 @@ pub(crate) fn audit(number: u64) -> [u8; 8] {
     number.to_be_bytes()
 }
 
-/// `Grants`: user (8), file (8): what one user was given is one stretch.
+/// `Grants`: user (8), file (8). A user's grants are contiguous.
 pub(crate) fn grant(user: UserId, file: FileId) -> Vec<u8> {
     [user.0.to_be_bytes(), file.0.to_be_bytes()].concat()
 }
 
-/// `GrantsByFile`: file (8), user (8): who must lose a grant when an entry goes.
+/// `GrantsByFile`: file (8), user (8). It finds the grants to delete with an entry.
 pub(crate) fn grant_by_file(file: FileId, user: UserId) -> Vec<u8> {
     [file.0.to_be_bytes(), user.0.to_be_bytes()].concat()
 }
@@ -218,7 +218,7 @@ pub(crate) fn lock_by_owner(user: UserId, fence: Fence) -> Vec<u8> {
     [user.0.to_be_bytes(), fence.0.to_be_bytes()].concat()
 }
 
-/// `LocksByTree`: user (8), file (8): who deletes a directory looks for locks in the tree, not below the directory.
+/// `LocksByTree`: user (8), file (8). Deleting a directory scans the tree's locks instead of walking the subtree.
 pub(crate) fn lock_by_tree(tree: UserId, file: FileId) -> [u8; 16] {
     pair(tree.0, file.0)
 }
@@ -228,8 +228,8 @@ pub(crate) fn operation(user: UserId, id: &str) -> Vec<u8> {
     [&user.0.to_be_bytes()[..], id.as_bytes()].concat()
 }
 
-/// `Repairs`: priority (1), content (16), offset (8). The priority is the number of copies that there are, so that what
-/// is nearest to being lost comes first.
+/// `Repairs`: priority (1), content (16), offset (8). The priority is the number of valid copies, so the most
+/// endangered extents come first.
 pub(crate) fn repair(copies: u8, at: ExtentAt) -> Vec<u8> {
     [&[copies][..], &extent(at)].concat()
 }
@@ -260,7 +260,7 @@ pub(crate) fn hold(id: HoldId) -> [u8; 16] {
     id.0.to_be_bytes()
 }
 
-/// The first key above all that start with `prefix`; nothing where there is none.
+/// The first key above all that start with `prefix`, if there is one.
 pub(crate) fn end_of(prefix: &[u8]) -> Option<Vec<u8>> {
     let last = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut end = prefix[..=last].to_vec();

@@ -4,7 +4,7 @@ use super::{Ending, delete_expiry, keys, put_expiry, read, schema, stretch, writ
 use crate::rows::{Lease, RangeLock, RangeLocks};
 use crate::{ClusterTime, Fault, FileId, ReadStore, Schema, Store, Table, UserId};
 
-/// Per user.
+/// Maximum leases per user.
 pub(crate) const MAX_LEASES: usize = 256;
 /// Files with locks per lease, so that one command can release them all.
 pub(crate) const MAX_LEASED_FILES: usize = 400;

@@ -1,5 +1,4 @@
-//! `Garbage`, `Holds`, `Repairs` and `Sweeps`: what is to go, what keeps it, what is owed, and how far the walks have
-//! come.
+//! `Garbage`, `Holds`, `Repairs` and `Sweeps`: the tables of background work.
 
 use super::keys::{self, Ending};
 use super::meta::note_repair;
@@ -18,7 +17,7 @@ pub(crate) fn garbage(
     read(store, Table::Garbage, &keys::garbage(server, blob, copy))
 }
 
-/// At most `limit` of the copies of the blob on the server that are listed.
+/// At most `limit` garbage copies of a blob on one server.
 pub(crate) fn garbage_of(
     store: &dyn ReadStore,
     server: ServerId,
@@ -46,7 +45,7 @@ pub(crate) fn garbage_from(
     store.scan(Table::Garbage, from, None, limit)?.into_iter().map(read_garbage).collect()
 }
 
-/// The same of one server alone.
+/// At most `limit` garbage rows of one server, starting at the key `from`.
 pub(crate) fn garbage_at(
     store: &dyn ReadStore,
     server: ServerId,
@@ -56,7 +55,7 @@ pub(crate) fn garbage_at(
     stretch(store, Table::Garbage, &keys::server(server), from, limit)?.into_iter().map(read_garbage).collect()
 }
 
-/// At most `limit` of the listed copies of the blobs behind `after` up to and including `through` on one server.
+/// At most `limit` garbage rows of one server, for the blobs after `after` up to and including `through`.
 pub(crate) fn garbage_within(
     store: &dyn ReadStore,
     server: ServerId,
@@ -100,12 +99,12 @@ pub(crate) fn hold(store: &dyn ReadStore, id: HoldId) -> Result<Option<Hold>, Fa
     read(store, Table::Holds, &keys::hold(id))
 }
 
-/// How many there are, at most `limit`.
+/// The number of holds, counted up to `limit`.
 pub(crate) fn holds(store: &dyn ReadStore, limit: usize) -> Result<usize, Fault> {
     Ok(store.scan(Table::Holds, &[], None, limit)?.len())
 }
 
-/// There are few: each stands for a backup that runs.
+/// Holds are few: there is one per running backup.
 fn all_holds(store: &dyn ReadStore) -> Result<Vec<Hold>, Fault> {
     let rows = store.scan(Table::Holds, &[], None, MAX_HOLDS_READ)?;
     rows.iter().map(|(_, value)| Hold::from_bytes(value)).collect()
@@ -133,10 +132,10 @@ pub(crate) fn delete_hold(store: &mut dyn Store, id: HoldId, hold: &Hold) -> Res
 
 const MAX_HOLDS_READ: usize = 1_000;
 
-/// The most copies that a record can name, and so the lowest urgency of a repair.
+/// Maximum copies of an extent, and thus the lowest priority of a repair.
 pub(crate) const MAX_COPIES: u8 = 5;
 
-/// The place of a repair: more copies than a record can name are none.
+/// The key of a repair. The priority is capped at `MAX_COPIES`.
 fn repair_key(copies: u32, at: ExtentAt) -> Vec<u8> {
     keys::repair(u8::try_from(copies).unwrap_or(MAX_COPIES).min(MAX_COPIES), at)
 }
@@ -146,7 +145,7 @@ pub(crate) fn put_repair(store: &mut dyn Store, copies: u32, at: ExtentAt, repai
     write(store, Table::Repairs, &repair_key(copies, at), repair)
 }
 
-/// What an extent is owed. `Extent::owed` says at which place that stands.
+/// An extent's queued repair. `copies` is the priority stored in `Extent::owed`.
 pub(crate) fn repair(store: &dyn ReadStore, copies: u32, at: ExtentAt) -> Result<Option<Repair>, Fault> {
     read(store, Table::Repairs, &repair_key(copies, at))
 }
@@ -155,7 +154,7 @@ pub(crate) fn delete_repair(store: &mut dyn Store, copies: u32, at: ExtentAt) ->
     store.delete(Table::Repairs, &repair_key(copies, at))
 }
 
-/// At most `limit` repairs from the key `from` on: the key, the extent.
+/// At most `limit` repairs with their keys and extents, starting at the key `from`.
 pub(crate) fn repairs_from(
     store: &dyn ReadStore,
     from: &[u8],

@@ -5,7 +5,7 @@ use crate::record::Record;
 use crate::rows::MemberKey;
 use crate::{Fault, ReadStore, ServerUuid, Store, Table};
 
-/// The most rows: they are held in memory.
+/// Maximum number of file server keys. The table is held in memory.
 pub(crate) const MAX_MEMBER_KEYS: usize = 4096;
 
 pub(crate) fn member_key(store: &dyn ReadStore, uuid: ServerUuid) -> Result<Option<MemberKey>, Fault> {

@@ -8,7 +8,7 @@ use crate::stop::{Stop, astray};
 use crate::terms::Policy;
 use crate::{ClusterTime, Fault, Fence, ReadStore, Store, Table, UserId};
 
-/// A counter that gives ids. `next` is the id that it gives next.
+/// A counter that allocates ids. Its row holds the next id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Counter {
     File,
@@ -28,7 +28,7 @@ impl Counter {
     fn first(self) -> u64 {
         match self {
             Self::File => crate::rows::FIRST_FILE_ID,
-            // 0 is the user of operations that nobody is logged in for.
+            // User 0 stands for unauthenticated operations.
             Self::User | Self::Server => 1,
         }
     }
@@ -37,13 +37,13 @@ impl Counter {
         Ok(number(store, self.key())?.unwrap_or_else(|| self.first()))
     }
 
-    /// Gives no id below `next` from now on.
+    /// Sets the next id to allocate.
     pub(crate) fn set(self, store: &mut dyn Store, next: u64) -> Result<(), Fault> {
         put_number(store, self.key(), next)
     }
 
     /// # Errors
-    /// Refused when there are no more: no id is ever given twice.
+    /// When the ids are exhausted. An id is never reused.
     pub(crate) fn take(self, store: &mut dyn Store) -> Result<u64, Stop> {
         let id = self.peek(store)?;
         let next = id.checked_add(1).ok_or_else(|| astray("no ids are left"))?;
@@ -60,7 +60,7 @@ fn put_number(store: &mut dyn Store, key: &[u8], value: u64) -> Result<(), Fault
     write(store, Table::Meta, key, &Number(value))
 }
 
-/// Nothing before bootstrap.
+/// `None` before bootstrap.
 pub(crate) fn cluster(store: &dyn ReadStore) -> Result<Option<ClusterInfo>, Fault> {
     read(store, Table::Meta, keys::meta::CLUSTER)
 }
@@ -69,7 +69,7 @@ pub(crate) fn put_cluster(store: &mut dyn Store, cluster: &ClusterInfo) -> Resul
     write(store, Table::Meta, keys::meta::CLUSTER, cluster)
 }
 
-/// The schema that the cluster uses; nothing before bootstrap.
+/// The schema that the cluster uses; `None` before bootstrap.
 pub(crate) fn schema(store: &dyn ReadStore) -> Result<Option<Schema>, Fault> {
     Ok(number(store, keys::meta::SCHEMA)?.map(Schema))
 }
@@ -91,24 +91,24 @@ pub(crate) fn last_fence(store: &dyn ReadStore) -> Result<Fence, Fault> {
 }
 
 /// # Errors
-/// Refused when there are no more.
+/// When the fences are exhausted.
 pub(crate) fn take_fence(store: &mut dyn Store) -> Result<Fence, Stop> {
     let fence = Fence(last_fence(store)?.0.checked_add(1).ok_or_else(|| astray("no fencing numbers are left"))?);
     put_number(store, keys::meta::FENCE, fence.0)?;
     Ok(fence)
 }
 
-/// Gives no fence up to `last` from now on.
+/// Makes all later fences greater than `last`.
 pub(crate) fn put_last_fence(store: &mut dyn Store, last: Fence) -> Result<(), Fault> {
     put_number(store, keys::meta::FENCE, last.0)
 }
 
-/// How often copies may have stopped counting.
+/// The counter of events that may have invalidated copies.
 pub(crate) fn losses(store: &dyn ReadStore) -> Result<u64, Fault> {
     Ok(number(store, keys::meta::LOSSES)?.unwrap_or_default())
 }
 
-/// Copies may have stopped counting.
+/// Records that copies may have become invalid.
 pub(crate) fn note_loss(store: &mut dyn Store) -> Result<(), Fault> {
     let losses = losses(store)?;
     put_number(store, keys::meta::LOSSES, losses.saturating_add(1))
@@ -122,8 +122,8 @@ pub(crate) fn put_restore(store: &mut dyn Store, restore: &Restore) -> Result<()
     write(store, Table::Meta, keys::meta::RESTORE, restore)
 }
 
-/// Since when the newest repair that was ever owed has been: the list itself is eaten from the front, and looking there
-/// four times a second would pass over all that was mended and not compacted yet.
+/// When a repair was last queued. The leader polls this four times a second, because scanning the queue would have to
+/// skip the uncompacted tombstones of finished repairs.
 pub(crate) fn newest_repair(store: &dyn ReadStore) -> Result<Option<ClusterTime>, Fault> {
     Ok(number(store, keys::meta::NEWEST_REPAIR)?.map(ClusterTime))
 }
@@ -135,15 +135,15 @@ pub(super) fn note_repair(store: &mut dyn Store, since: ClusterTime) -> Result<(
     Ok(())
 }
 
-/// The defaults before bootstrap.
+/// The cluster's policy, or the defaults before bootstrap.
 pub(crate) fn policy(store: &dyn ReadStore) -> Result<Policy, Fault> {
     Ok(known_policy(store)?.unwrap_or_default())
 }
 
-/// Nothing before bootstrap.
+/// `None` before bootstrap.
 pub(crate) fn known_policy(store: &dyn ReadStore) -> Result<Option<Policy>, Fault> {
     let policy: Option<Policy> = read(store, Table::Policy, keys::ONLY)?;
-    // One from before there were extents, or parts, says nothing of them.
+    // A policy that predates extents or parts stores 0 for their sizes.
     let or = |said: u64, usual| if said == 0 { usual } else { said };
     let usual = Policy::default();
     Ok(policy.map(|policy| Policy {
@@ -165,7 +165,7 @@ pub(crate) fn put_operation(store: &mut dyn Store, user: UserId, id: &str, done:
     write(store, Table::Operations, &keys::operation(user, id), done)
 }
 
-/// What is remembered under a name that a node made, which is forgotten at `until`.
+/// The idempotency record of a node-generated key that expires at `until`.
 pub(crate) fn retry(
     store: &dyn ReadStore,
     until: ClusterTime,
@@ -189,9 +189,8 @@ pub(crate) fn delete_expiry(store: &mut dyn Store, at: ClusterTime, ending: &End
 
 /// The keys of at most `limit` expiries of a class that are due at `now`, the oldest first.
 ///
-/// The search starts behind the last one that was worked off. Starting at the front would pass over the tombstones of
-/// all that ever expired and was not compacted yet: the well-known cost of a queue in an LSM tree. Nothing is
-/// ever put before that mark, since what ends, ends later than the command that puts it.
+/// The scan starts after the last processed key, to skip the uncompacted tombstones that a queue leaves in an LSM tree.
+/// No key is ever inserted before that cursor, because an expiry is always later than the command that creates it.
 pub(crate) fn due_expiries(
     store: &dyn ReadStore,
     class: Class,
@@ -206,7 +205,7 @@ pub(crate) fn due_expiries(
     Ok(rows.into_iter().map(|(key, _)| key).collect())
 }
 
-/// When the first of a class ends.
+/// The earliest expiry time in a class.
 pub(crate) fn next_expiry(store: &dyn ReadStore, class: Class) -> Result<Option<ClusterTime>, Fault> {
     let from = unexpired_from(store, class)?;
     let rows = store.scan(Table::Expiries, &from, Some(&keys::expiries_end(class)), 1)?;
@@ -226,7 +225,7 @@ pub(crate) fn put_expired_through(store: &mut dyn Store, class: Class, key: Vec<
     write(store, Table::Meta, class.mark(), &Cursor(key))
 }
 
-/// How far `Reap` has come: a key of `Names`.
+/// The position of `Reap`, as a key of `Names`.
 pub(crate) fn reaped_through(store: &dyn ReadStore) -> Result<Option<Vec<u8>>, Fault> {
     Ok(read::<Cursor>(store, Table::Meta, keys::meta::REAPED_THROUGH)?.map(|mark| mark.0))
 }

@@ -51,7 +51,7 @@ pub(crate) use versions::*;
 use super::record::Record;
 use super::{Fault, ReadStore, Store, Table};
 
-/// One row.
+/// Reads and decodes one row.
 pub(crate) fn read<R: Record>(store: &dyn ReadStore, table: Table, key: &[u8]) -> Result<Option<R>, Fault> {
     store.get(table, key)?.map(|bytes| R::from_bytes(&bytes)).transpose()
 }

@@ -19,7 +19,7 @@ pub(crate) fn delete_part(store: &mut dyn Store, upload: ContentId, number: u32)
     store.delete(Table::Parts, &keys::part(upload, number))
 }
 
-/// At most `limit` parts of an upload behind the number `after`, in the order of their numbers.
+/// At most `limit` parts of an upload with numbers above `after`, in order.
 pub(crate) fn parts_after(
     store: &dyn ReadStore,
     upload: ContentId,
@@ -51,7 +51,7 @@ pub(crate) fn pieces_of(
     rows.iter().map(|(key, value)| Ok((keys::read_extent(key, Table::Pieces)?, Piece::from_bytes(value)?))).collect()
 }
 
-/// The same from the piece with that byte on.
+/// As `pieces_of`, starting with the piece that contains the byte at `at`.
 pub(crate) fn pieces_from(store: &dyn ReadStore, at: ExtentAt, limit: usize) -> Result<Vec<(ExtentAt, Piece)>, Fault> {
     let first_from = |from| {
         let found = pieces_of(store, at.content_id, from, 1)?;
@@ -81,8 +81,7 @@ pub(crate) fn first_extent(store: &dyn ReadStore, id: ContentId, content: &Conte
     }
 }
 
-/// Whether a content is named by what has its end behind it: what is only a part of an upload under way is not, nor is what
-/// is still being sent or is dead.
+/// Whether a content is complete and referenced: it is not open, dead, or a part of an unfinished upload.
 pub(crate) fn is_kept(store: &dyn ReadStore, whole: &Content) -> Result<bool, Fault> {
     use crate::rows::ContentState::Sealed;
     let sealed = |id| Ok::<_, Fault>(content(store, id)?.is_some_and(|content| content.state == Sealed));

@@ -18,7 +18,7 @@ pub(crate) fn identified(store: &dyn ReadStore, identity: &Identity) -> Result<O
     Ok(read::<Number>(store, Table::Identities, &keys::identity(identity))?.map(|id| UserId(id.0)))
 }
 
-/// An identity that the user no longer has is to be forgotten first.
+/// If the user's identity has changed, the caller must delete the old one first.
 pub(crate) fn put_user(store: &mut dyn Store, user: &User) -> Result<(), Fault> {
     write(store, Table::Users, &keys::user(user.user_id), user)?;
     if let Some(identity) = &user.identity {
@@ -30,7 +30,7 @@ pub(crate) fn put_user(store: &mut dyn Store, user: &User) -> Result<(), Fault> 
     write(store, Table::Usernames, user.username.as_bytes(), &Number(user.user_id.0))
 }
 
-/// Of an account that has nothing any more.
+/// Deletes an account, which must own nothing any more.
 pub(crate) fn delete_user(store: &mut dyn Store, user: &User) -> Result<(), Fault> {
     store.delete(Table::Users, &keys::user(user.user_id))?;
     if let Some(identity) = &user.identity {
@@ -62,7 +62,7 @@ pub(crate) fn delete_token(store: &mut dyn Store, hash: &Sha256, token: &Token) 
     delete_expiry(store, token.expires_at, &Ending::Session(*hash))
 }
 
-/// At most `limit` sessions of a user, in no particular order: their hashes, those that begin with `mark` alone.
+/// At most `limit` hashes of a user's session tokens that start with `hash_prefix`, in no particular order.
 pub(crate) fn sessions_of(
     store: &dyn ReadStore,
     user: UserId,
@@ -74,12 +74,12 @@ pub(crate) fn sessions_of(
     rows.iter().map(|(key, _)| Ok(keys::read_session(key)?.1)).collect()
 }
 
-/// What a user, or a group, may do by a grant on this very entry. One that waits gives nothing.
+/// The permission of a user or group from a grant on the entry itself. Pending grants are ignored.
 pub(crate) fn grant(store: &dyn ReadStore, user: UserId, file: FileId) -> Result<Option<Permission>, Fault> {
     Ok(any_grant(store, user, file)?.filter(|grant| !grant.waits).map(|grant| grant.permission))
 }
 
-/// The grant itself, whether or not it waits.
+/// A grant, whether it is accepted or pending.
 pub(crate) fn any_grant(store: &dyn ReadStore, user: UserId, file_id: FileId) -> Result<Option<Grant>, Fault> {
     let row = read::<GrantRow>(store, Table::Grants, &keys::grant(user, file_id))?;
     Ok(row.map(|GrantRow { permission, waits }| Grant { user, file_id, permission, waits }))
@@ -96,7 +96,7 @@ pub(crate) fn delete_grant(store: &mut dyn Store, user: UserId, file: FileId) ->
     store.delete(Table::GrantsByFile, &keys::grant_by_file(file, user))
 }
 
-/// At most `limit` of what was shared with a user, by file id, from `from` on, with what waits.
+/// At most `limit` grants to a user, including pending ones, sorted by file id and starting at `from`.
 pub(crate) fn grants_of(store: &dyn ReadStore, user: UserId, from: FileId, limit: usize) -> Result<Vec<Grant>, Fault> {
     let rows = stretch(store, Table::Grants, &keys::user(user), &keys::grant(user, from), limit)?;
     rows.into_iter()
@@ -114,7 +114,7 @@ pub(crate) fn next_shared(store: &dyn ReadStore, from: FileId) -> Result<Option<
     rows.first().map(|(key, _)| Ok(FileId(keys::read_pair(key, Table::GrantsByFile)?.0))).transpose()
 }
 
-/// At most `limit` of the users whom an entry itself was shared with.
+/// At most `limit` users and groups that have a grant on the entry itself.
 pub(crate) fn grantees(store: &dyn ReadStore, file: FileId, limit: usize) -> Result<Vec<UserId>, Fault> {
     let rows = stretch(store, Table::GrantsByFile, &keys::entry(file), &[], limit)?;
     rows.into_iter().map(|(key, _)| Ok(UserId(keys::read_pair(&key, Table::GrantsByFile)?.1))).collect()
@@ -133,13 +133,13 @@ pub(crate) fn lock(store: &dyn ReadStore, file: FileId, fence: Fence) -> Result<
     Ok(locks(store, file)?.into_iter().find(|lock| lock.fence == fence))
 }
 
-/// How far down the lock of a directory holds; nothing where it has none. Held in memory: who changes something asks this of
-/// each directory above, and the storage only where one is locked.
+/// The depth of a directory's lock, if it has one. Every change checks this for all ancestors, so the table is held in
+/// memory.
 pub(crate) fn locked_depth(store: &dyn ReadStore, directory: FileId) -> Result<Option<Depth>, Fault> {
     Ok(read::<DepthRow>(store, Table::LockedDirectories, &keys::lock(directory))?.map(|row| row.0))
 }
 
-/// What a user's lock with this fence is on.
+/// The entry that a user has locked with this fence.
 pub(crate) fn locked_file(store: &dyn ReadStore, owner: UserId, fence: Fence) -> Result<Option<FileId>, Fault> {
     Ok(read::<Number>(store, Table::LocksByOwner, &keys::lock_by_owner(owner, fence))?.map(|id| FileId(id.0)))
 }

@@ -20,7 +20,7 @@ pub(crate) fn delete_property(store: &mut dyn Store, file: FileId, name: &str) -
     store.delete(Table::Properties, &keys::property(file, name))
 }
 
-/// All that an entry has, in the order of their names; one more than it may have at the most.
+/// An entry's properties, sorted by name; at most `MAX_PROPERTIES + 1`.
 pub(crate) fn properties(store: &dyn ReadStore, file: FileId) -> Result<Vec<Property>, Fault> {
     let rows = stretch(store, Table::Properties, &keys::entry(file), &[], MAX_PROPERTIES + 1)?;
     rows.iter()

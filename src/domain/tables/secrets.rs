@@ -4,7 +4,7 @@ use super::{keys, read, write};
 use crate::rows::{Rotation, WrappedKey};
 use crate::{Fault, ReadStore, Store, Table, UserId};
 
-/// Nothing in a new cluster.
+/// `None` in a new cluster.
 pub(crate) fn data_key(store: &dyn ReadStore) -> Result<Option<WrappedKey>, Fault> {
     read(store, Table::Meta, keys::meta::DATA_KEY)
 }
@@ -13,7 +13,7 @@ pub(crate) fn put_data_key(store: &mut dyn Store, key: &WrappedKey) -> Result<()
     write(store, Table::Meta, keys::meta::DATA_KEY, key)
 }
 
-/// Nothing while the cluster secret is not being changed.
+/// The rotation of the cluster secret that is in progress, if any.
 pub(crate) fn rotation(store: &dyn ReadStore) -> Result<Option<Rotation>, Fault> {
     read(store, Table::Meta, keys::meta::ROTATION)
 }

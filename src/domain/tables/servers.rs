@@ -6,20 +6,20 @@ use crate::record::Record;
 use crate::rows::{Number, Placement, RingOrder, Server};
 use crate::{BlobId, Fault, ReadStore, ServerId, Store, Table};
 
-/// The most file servers a cluster can have, alive or remembered. Lists of servers are read whole.
+/// Maximum file servers in a cluster, including those that are down. The list is always read in full.
 pub(crate) const MAX_SERVERS: usize = 1000;
 
 pub(crate) fn server(store: &dyn ReadStore, id: ServerId) -> Result<Option<Server>, Fault> {
     read(store, Table::Servers, &keys::server(id))
 }
 
-/// All of them, by id.
+/// All file servers, sorted by id.
 pub(crate) fn servers(store: &dyn ReadStore) -> Result<Vec<Server>, Fault> {
     let rows = store.scan(Table::Servers, &[], None, MAX_SERVERS)?;
     rows.iter().map(|(_, value)| Server::from_bytes(value)).collect()
 }
 
-/// How many can take new files. Where nobody has counted yet there is no row, and they are few.
+/// The number of servers that can take new files. They are counted if no count is stored yet.
 pub(crate) fn eligible(store: &dyn ReadStore) -> Result<u64, Fault> {
     match kept_eligible(store)? {
         Some(count) => Ok(count),
@@ -35,7 +35,7 @@ pub(crate) fn put_eligible(store: &mut dyn Store, count: u64) -> Result<(), Faul
     write(store, Table::Meta, keys::meta::ELIGIBLE, &Number(count))
 }
 
-/// Forgets a server; the caller has seen to it that nothing names it.
+/// Deletes a server. The caller must ensure that nothing references it.
 pub(crate) fn delete_server(store: &mut dyn Store, id: ServerId) -> Result<(), Fault> {
     store.delete(Table::Servers, &keys::server(id))
 }
@@ -46,9 +46,8 @@ pub(crate) fn put_server(store: &mut dyn Store, server: &Server) -> Result<(), F
 
 /// The ring's order.
 ///
-/// One row holds all of it, since it is at most a thousand numbers that are always wanted together. A row for each
-/// position, which the table's shape allows, would make every departure renumber what follows, or leave holes to
-/// be passed over by whoever asks for a successor.
+/// One row holds the whole order, since it has at most a thousand ids that are always read together. With a row per
+/// position, every removal would renumber the later rows, or leave gaps that a successor lookup must skip.
 pub(crate) fn ring(store: &dyn ReadStore) -> Result<Vec<ServerId>, Fault> {
     Ok(read::<RingOrder>(store, Table::Ring, keys::ONLY)?.unwrap_or_default().0)
 }
@@ -74,7 +73,7 @@ pub(crate) fn delete_placement(store: &mut dyn Store, server: ServerId, blob: Bl
     store.delete(Table::Placements, &keys::placement(server, blob))
 }
 
-/// At most `limit` of what a server holds, in the order of the blobs, after `after`.
+/// At most `limit` placements on a server, sorted by blob id and starting after `after`.
 pub(crate) fn placements_after(
     store: &dyn ReadStore,
     server: ServerId,

@@ -8,7 +8,7 @@ use crate::rows::{Content, Draft, Layout, PatchedFile, Slice, Slices};
 use crate::stop::{Stop, astray};
 use crate::{ContentId, Fault, FileId, ReadStore, Store, Table, UserId};
 
-/// Per user.
+/// Maximum drafts per user.
 pub(crate) const MAX_DRAFTS: usize = 512;
 
 /// Any content as the root of a tree: an unpatched one is a single slice of itself.

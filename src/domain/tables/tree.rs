@@ -17,7 +17,7 @@ pub(crate) fn entry(store: &dyn ReadStore, id: FileId) -> Result<Option<Entry>, 
     read(store, Table::Entries, &keys::entry(id))
 }
 
-/// An entry that another row names.
+/// An entry that another row references. A missing row means that the index is inconsistent.
 pub(crate) fn known_entry(store: &dyn ReadStore, id: FileId) -> Result<Entry, Stop> {
     entry(store, id)?.ok_or_else(|| astray(format!("entry {id} is referenced but missing")))
 }
@@ -27,7 +27,7 @@ pub(crate) fn put_entry(store: &mut dyn Store, entry: &Entry) -> Result<(), Faul
     write(store, Table::Entries, &keys::entry(entry.file_id), entry)
 }
 
-/// Puts a new entry under its parent, or one that was unlinked under another.
+/// Writes a new or unlinked entry, and adds its name to its parent.
 pub(crate) fn link(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     if entry.parent != NO_PARENT {
         come(store, entry)?;
@@ -35,7 +35,7 @@ pub(crate) fn link(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     put_entry(store, entry)
 }
 
-/// Takes an entry's name away; its own row stays.
+/// Removes an entry's name from its parent. The entry's own row stays.
 pub(crate) fn unlink(store: &mut dyn Store, entry: &Entry) -> Result<(), Fault> {
     go(store, entry)
 }
@@ -47,7 +47,7 @@ pub(crate) fn delete_entry(store: &mut dyn Store, entry: &Entry) -> Result<(), F
 
 pub(crate) fn child(store: &dyn ReadStore, parent: FileId, name: &str) -> Result<Option<FileId>, Fault> {
     let key = keys::name(parent, name);
-    // Most names lead to files. Who makes a new one reads the numbers in any case.
+    // Most names lead to files. The counts cost nothing extra, because creating a name reads them anyway.
     let mut found = read::<Number>(store, Table::Names, &key)?;
     if found.is_none() && number_of_children(store, parent)?.any_bare() {
         found = read(store, Table::Bare, &key)?;
@@ -83,7 +83,7 @@ pub(crate) fn children_between(
     named(&rows)
 }
 
-/// The same of those that are files or have one somewhere below.
+/// As `children_between`, but only files and directories that have a file somewhere below them.
 pub(crate) fn filled_between(
     store: &dyn ReadStore,
     from: &[u8],
@@ -97,7 +97,7 @@ fn named(rows: &[Row]) -> Result<Vec<(String, FileId)>, Fault> {
     rows.iter().map(|(key, value)| Ok((keys::read_name(key)?.1, FileId(Number::from_bytes(value)?.0)))).collect()
 }
 
-/// One get: a scan would pass over the names that were deleted in the directory.
+/// Uses one point read, because a scan would have to skip the tombstones of deleted names.
 pub(crate) fn has_children(store: &dyn ReadStore, parent: FileId) -> Result<bool, Fault> {
     Ok(number_of_children(store, parent)?.all > 0)
 }

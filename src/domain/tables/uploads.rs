@@ -13,7 +13,7 @@ pub(crate) fn upload(store: &dyn ReadStore, user: UserId, id: ContentId) -> Resu
     read(store, Table::Uploads, &keys::upload(user, id))
 }
 
-/// Writes an upload, and when it ends.
+/// Writes an upload and its expiry.
 pub(crate) fn put_upload(store: &mut dyn Store, user: UserId, id: ContentId, upload: &Upload) -> Result<(), Fault> {
     write(store, Table::Uploads, &keys::upload(user, id), upload)?;
     put_expiry(store, upload.expires_at, &Ending::Upload(user, id))
@@ -24,7 +24,7 @@ pub(crate) fn delete_upload(store: &mut dyn Store, user: UserId, id: ContentId, 
     delete_expiry(store, upload.expires_at, &Ending::Upload(user, id))
 }
 
-/// At most `limit` uploads of a user behind `after`.
+/// At most `limit` uploads of a user with ids above `after`.
 pub(crate) fn uploads_of(
     store: &dyn ReadStore,
     user: UserId,
@@ -52,7 +52,7 @@ pub(crate) fn delete_pin(store: &mut dyn Store, id: ContentId, pin: &Pin) -> Res
     delete_expiry(store, pin.expires_at, &Ending::Pin(id, pin.user))
 }
 
-/// Until when a content is kept for those who read it.
+/// When the last pin on a content expires.
 pub(crate) fn pinned_until(store: &dyn ReadStore, id: ContentId) -> Result<Option<ClusterTime>, Fault> {
     let mut until = None;
     for (_, value) in stretch(store, Table::Pins, &keys::content(id), &[], MAX_PINS)? {

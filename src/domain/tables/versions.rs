@@ -75,7 +75,7 @@ pub(crate) fn delete_trashed(
     delete_expiry(store, row.until, &Ending::Trash(owner, deleted_at, file))
 }
 
-/// At most `limit` of what an owner deleted, from the key `from` on, what was deleted first coming first.
+/// At most `limit` entries of an owner's trash, oldest first, starting at the key `from`.
 pub(crate) fn trash_of(
     store: &dyn ReadStore,
     owner: UserId,

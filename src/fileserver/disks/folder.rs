@@ -1,4 +1,4 @@
-//! What is at a configured path, and whether two paths may be used together.
+//! Inspects a configured data directory, and checks whether two may be used together.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use crate::identity::{is_outdated, stamp_of, uuid_of};
 use ringmaster_platform::{fs, host};
 use ringmaster_types::{ClusterId, ServerUuid};
 
-/// What a new file system has, and what an interrupted first start leaves.
+/// Entries that a new file system or an interrupted first start leaves in an otherwise empty folder.
 const HARMLESS: [&str; 3] = ["lost+found", "lock", "server.json.tmp"];
 
 const ALLOW_SHARING: &str = "set `server.allow_shared_file_system` (`serve --allow-shared-file-system`)";
@@ -18,9 +18,9 @@ const ALLOW_SHARING: &str = "set `server.allow_shared_file_system` (`serve --all
 #[derive(Clone, Debug)]
 pub(super) struct Folder {
     path: PathBuf,
-    /// Without links.
+    /// The path with symbolic links resolved.
     resolved: PathBuf,
-    /// The file system that holds it, or would hold it. `None` in the simulator.
+    /// The file system that holds, or would hold, the folder. `None` in the simulator.
     device: Option<u64>,
     /// `None` if the folder does not exist yet.
     inode: Option<u64>,
@@ -74,7 +74,7 @@ impl Folder {
         Ok(())
     }
 
-    /// The store clears its `tmp` folder and makes the whole directory private.
+    /// A new folder must be empty, because the store clears its `tmp` folder and makes the whole directory private.
     fn check_is_empty(&self) -> anyhow::Result<()> {
         let shown = self.path.display();
         let entries = match fs::read_dir(&self.path) {
@@ -130,7 +130,8 @@ impl Folder {
         Ok(())
     }
 
-    /// Fails if this folder would be migrated although it may be the foreign one of the two: it could not go back afterwards.
+    /// Fails if this folder needs a migration and belongs to another cluster than `other`. If it is the foreign disk,
+    /// it could not return to its cluster afterwards.
     pub(super) fn check_migration_beside(&self, other: &Self) -> anyhow::Result<()> {
         let clusters_differ = self.cluster_id.zip(other.cluster_id).is_some_and(|(own, theirs)| own != theirs);
         ensure!(

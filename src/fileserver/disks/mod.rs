@@ -28,7 +28,7 @@ use ringmaster_listener::monitoring::{Monitoring, Page};
 use ringmaster_listener::{Counts, Gate, Routes, Socket, switch};
 use ringmaster_platform::task;
 
-/// Twice what a disk takes to finish its requests and say goodbye. One that needs longer hangs.
+/// Twice the time that a disk needs to finish its requests and announce its stop. A slower disk counts as hung.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The disks that a process is to use.

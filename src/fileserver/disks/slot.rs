@@ -20,19 +20,20 @@ use ringmaster_protocol::join::SignedToken;
 use ringmaster_trust::route_name;
 
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-/// Between two looks at a folder that could not be claimed, which costs almost nothing.
+/// Maximum delay between probes of a folder that could not be claimed. A probe costs almost nothing.
 const MAX_LOOK: Duration = Duration::from_secs(5);
-/// Between two starts of a disk that keeps failing; each may verify copies and begin an epoch. One that has run for as long
-/// is retried quickly again.
+/// Maximum delay between starts of a disk that keeps failing; each start may verify copies and begin an epoch. The
+/// backoff is reset once a disk has run this long.
 const MAX_RETRY: Duration = Duration::from_secs(300);
 /// How long a new disk waits for the others, one of which may hang.
 const MAX_TURN_WAIT: Duration = Duration::from_secs(10);
-/// The same for a disk that holds copies, which waits only until the others have been looked at.
+/// How long a disk that holds copies waits for the other disks to be probed.
 const MAX_PROBE_WAIT: Duration = Duration::from_secs(2);
 /// How often an open disk is checked to be still at its path.
 const MOUNT_CHECK: Duration = Duration::from_secs(1);
 
-/// What the program knows about a folder from outside it. The methods may block; they run on the disk's own threads.
+/// Callbacks through which the program applies information stored outside a data directory. They may block, and run on
+/// the disk's own threads.
 pub trait Custodian: Send + Sync {
     /// Called before each attempt to open `folder`. Returns the token with which the disk may join the cluster.
     ///
@@ -44,7 +45,7 @@ pub trait Custodian: Send + Sync {
     fn opened(&self, folder: &Path);
 }
 
-/// What all disks of a process have in common.
+/// State shared by all disks of a process.
 pub(super) struct Shared {
     pub(super) settings: Settings,
     pub(super) custodian: Arc<dyn Custodian>,
@@ -168,8 +169,8 @@ impl Disk {
         claimed.map(|()| (folder, token))
     }
 
-    /// Tells the other disks which cluster has admitted this one, or ends once one of them shows that this one is foreign.
-    /// A foreign disk does not trust the directory nodes, so it never gets a refusal from them.
+    /// Publishes the cluster that admits this disk, or returns an error once another disk's admission shows that this
+    /// disk is foreign. A foreign disk does not trust the directory nodes, so it never gets a refusal from them.
     async fn watch_cluster(&self, server: &FileServer, folder: &Folder) -> anyhow::Error {
         let (mut view, mut table) = (server.view.clone(), self.shared.table.subscribe());
         loop {
@@ -204,7 +205,8 @@ impl Disk {
     }
 }
 
-/// One page at a time and on the disk's own threads, so that scrapes of a hung disk use up nothing else.
+/// Renders one metrics page at a time on the disk's own threads, so that scrapes of a hung disk use up no other
+/// resources.
 async fn send_pages(server: &FileServer, mut requests: mpsc::Receiver<PageRequest>) {
     while let Some(request) = requests.recv().await {
         if let Some(context) = server.context.upgrade() {

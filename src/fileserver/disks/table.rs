@@ -18,7 +18,7 @@ use ringmaster_types::{ClusterId, ServerUuid};
 /// Counts up, so that entries are in the order in which they were listed.
 pub(super) type Slot = u64;
 
-/// Where a disk sends its page of metrics.
+/// The channel on which a disk returns its metrics page.
 pub(super) type PageRequest = oneshot::Sender<Result<Bytes, String>>;
 
 #[derive(Default)]
@@ -29,7 +29,7 @@ pub(super) struct Table {
     pub(super) may_share_file_system: bool,
     /// Known once the directory has admitted a disk.
     pub(super) cluster_id: Option<ClusterId>,
-    /// By UUID, because a disk may come back at another path.
+    /// Keyed by UUID, because a disk may come back at another path.
     pub(super) fences: BTreeMap<ServerUuid, Fence>,
 }
 
@@ -39,11 +39,12 @@ pub(super) struct Entry {
     pub(super) stop: CancellationToken,
     /// Ends the wait before the next attempt.
     pub(super) retry: Arc<Notify>,
-    /// What the latest attempt has found.
+    /// The probe result of the latest attempt.
     pub(super) folder: Option<Folder>,
-    /// The latest successful probe. It is kept while the folder is unreadable, so that a copy does not take over.
+    /// The latest successful probe. It is kept while the folder is unreadable, so that a clone of the disk does not
+    /// take over.
     pub(super) last_probed: Option<Folder>,
-    /// The UUID that was last opened here, which wins against a copy.
+    /// The UUID last opened at this path, which takes precedence over a clone of the disk.
     pub(super) last_opened: Option<ServerUuid>,
     /// The folder is being opened, is open, or is being closed.
     pub(super) is_claimed: bool,
@@ -98,7 +99,7 @@ impl Table {
         found.map(|open| open.inlet.clone())
     }
 
-    /// Whether every folder has been looked at, so that a disk can tell whether it is listed together with a copy.
+    /// Whether every folder has been probed, so that a disk can detect a clone of itself in the list.
     pub(super) fn is_probed(&self) -> bool {
         self.listed().all(|entry| entry.folder.is_some() || entry.failure.is_some())
     }
@@ -110,7 +111,7 @@ impl Table {
     }
 
     /// Reserves `folder` for the disk in `slot`, unless it conflicts with another disk. `usable` is the result of
-    /// [`Folder::check_new`]; a conflict is reported first, because it is the more precise reason.
+    /// [`ProbedDataDir::check_new`]; a conflict is reported first, because it is the more precise reason.
     pub(super) fn claim(&mut self, slot: Slot, folder: &Folder, usable: anyhow::Result<()>) -> anyhow::Result<()> {
         if let Some(error) = self.cluster_id.and_then(|own| folder.foreign_to(own)) {
             return Err(error);

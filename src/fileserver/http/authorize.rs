@@ -1,4 +1,4 @@
-//! Whether a call may be made here.
+//! Authorizes calls by certificate and capability.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -18,24 +18,24 @@ use ringmaster_trust::{Identity, Proven};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::{BlobId, ClusterId, Epoch, ServerId};
 
-/// How long a call waits for the answer to a registration. The directory counts a server as up from its own commit on:
-/// the server learns of that later by a message and a sync of its record.
+/// How long a call waits for a pending registration. The directory counts a server as up once it commits; the server
+/// learns that only after receiving the response and syncing its record.
 const ADMISSION: Duration = Duration::from_secs(2);
 
-/// The head of a call, and who has sent it.
+/// The headers of a call and its authenticated sender.
 pub(super) struct Caller {
     pub(super) headers: HeaderMap,
     proven: Option<Proven>,
 }
 
 impl Caller {
-    /// Of the requests on whose behalf a call is made for several copies, in their order; more than enough.
+    /// The request ids of a batch's items, in order, followed by empty strings without end.
     pub(super) fn request_ids(&self) -> impl Iterator<Item = &str> {
         let ids = self.headers.get(REQUEST_IDS).and_then(|ids| ids.to_str().ok()).unwrap_or_default();
         ids.split(',').chain(std::iter::repeat(""))
     }
 
-    /// Whether a user waits for the call. Repairs come from other file servers, or say what they are.
+    /// Whether a user waits for the call. Repairs come from other file servers, or are marked as background work.
     pub(super) fn is_for_user(&self) -> bool {
         matches!(self.proven, Some(Proven { identity: Identity::Directory(_), .. }))
             && self.headers.get(BACKGROUND.0).is_none_or(|value| value != BACKGROUND.1)
@@ -51,14 +51,15 @@ impl Caller {
         }
     }
 
-    /// As whom it comes with a capability.
+    /// The role in which the caller presents a capability.
     fn bearer(&self, context: &Context) -> Result<Bearer, Failure> {
         let credentials = &context.joining.credentials;
         match self.proven.as_ref().filter(|proven| credentials.believes(proven)).map(|proven| proven.identity) {
             Some(Identity::Directory(_)) => Ok(Bearer::Directory),
             Some(Identity::FileServer(_)) => {
                 let signer = context.joining.capabilities().ok_or_else(not_admitted)?;
-                // By its own clock it could go on for ever with what has ended.
+                // Require the cluster's agreed time: a wrong local clock could accept expired capabilities
+                // indefinitely.
                 let now_ms = context.clock.told_ms().ok_or_else(|| {
                     Failure::new(
                         Code::NoFileServer,
@@ -88,19 +89,19 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     }
 }
 
-/// A call that may be made, and who this server is for it.
+/// An authorized call, with this server's identity at the time of authorization.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Granted {
     pub(super) cluster_id: ClusterId,
     pub(super) server_id: ServerId,
-    /// Always there where the method writes.
+    /// Always set for methods that write.
     epoch: Option<Epoch>,
     pub(super) max_bytes: u64,
 }
 
 impl Granted {
-    /// The epoch that a receipt is to name: the one at the beginning of the call. Should another one begin meanwhile,
-    /// the receipt must not count.
+    /// The epoch for the receipt: the one at the start of the call. If a new epoch begins meanwhile, the receipt must
+    /// not count.
     pub(super) fn epoch(&self) -> Result<Epoch, Failure> {
         self.epoch.ok_or_else(not_admitted)
     }
@@ -110,8 +111,8 @@ impl Granted {
     }
 }
 
-/// Checks the call's capability, before anything else of the request is looked at. One that names an admission of which
-/// this server has not heard yet waits for that, for [`ADMISSION`] at most.
+/// Checks the call's capability, before the rest of the request. If it refers to an admission that this server has not
+/// seen yet, waits up to [`ADMISSION_WAIT`].
 pub(super) async fn authorize(
     context: &Context,
     caller: &Caller,
@@ -128,7 +129,7 @@ pub(super) async fn authorize(
     let bearer = caller.bearer(context)?;
     let capability = Capability::verify(bearer, text).map_err(refused)?;
     let mut views = context.view.clone();
-    // Whether it came in time or not, what is known then decides.
+    // The checks below use the current view, whether or not the wait timed out.
     let _ = tokio::time::timeout(ADMISSION, views.wait_for(|view| !is_behind(view, &capability))).await;
     let view = context.view.borrow().clone();
     let (cluster_id, server_id) = view.bound.ok_or_else(not_admitted)?;
@@ -141,7 +142,7 @@ pub(super) async fn authorize(
     Ok(Granted { cluster_id, server_id, epoch: view.epoch, max_bytes: capability.max_bytes })
 }
 
-/// Whether a directory node that gave `capability` knows of an admission that this server does not know.
+/// Whether `capability` refers to an admission that this server has not seen yet.
 fn is_behind(view: &View, capability: &Capability) -> bool {
     match view.bound {
         None => true,

@@ -1,4 +1,4 @@
-//! Small copies that come in one call, small parts that go in one, and copies that are deleted by one.
+//! Handlers for batches of small writes, small reads and deletions.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
@@ -25,14 +25,14 @@ use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
 use ringmaster_types::Sha256;
 
-/// What the disk does not give in so long is left out of an answer, as the others of its call wait for it: a disk that turns
-/// needs a tenth of that. Whoever wants it asks for it by itself, with all the patience there is.
+/// A slower read is omitted from the response, so that it does not delay the rest of the batch. The caller retries it
+/// individually, with the full timeout. A spinning disk needs a tenth of this time.
 const SLOWEST: Duration = Duration::from_millis(200);
-/// Copies of one call that get files of their own together. Each takes a thread, of a pool that reads need too.
+/// Unpacked copies of one call that are written concurrently. Each takes a thread from a pool that reads need too.
 const STORED_AT_ONCE: usize = 32;
-/// Large copies of one call that are deleted together. Each needs syncs of its own.
+/// Large copies of one call that are deleted concurrently. Each needs its own syncs.
 const DELETED_AT_ONCE: usize = 16;
-/// No other one of a call is begun after so long: whoever asked waits for ten seconds.
+/// No further item of a batch is started after this time, because the caller waits only ten seconds.
 const IN_TIME: Duration = Duration::from_secs(4);
 
 pub(super) async fn put(
@@ -141,13 +141,13 @@ async fn delete_all(context: &Context, caller: &Caller, body: &mut BodyDataStrea
     Ok(BatchDeleted { cluster_id: granted.cluster_id, server_id: granted.server_id, copies })
 }
 
-/// What is left of the body would be in the way of the next call.
+/// Drains the body and closes the connection, because unread data would block the next call.
 fn refuse(failure: Failure, body: BodyDataStream) -> Failure {
     task::spawn(discard(body));
     failure.closing()
 }
 
-/// What became of each part; nothing of those that the disk has not given in time.
+/// Returns one result per range; `None` for a read that timed out.
 async fn read_parts(
     store: &Arc<Store>,
     parts: Vec<Part>,
@@ -167,7 +167,8 @@ async fn read_parts(
     read_all(count, sleep(patience), read).await
 }
 
-/// By their positions, as many as the disk gives in time. Not for users: a sector that hangs holds up all that come after it.
+/// Reads ranges in disk order until the time limit. Not used for user reads, because a hung sector blocks all later
+/// ranges.
 async fn read_neighbours(store: &Arc<Store>, parts: &[Part]) -> BTreeMap<usize, (Sha256, Bytes)> {
     let (store, parts, (give, given)) = (Arc::clone(store), parts.to_vec(), mpsc::sync_channel(parts.len()));
     let reading =
@@ -176,7 +177,7 @@ async fn read_neighbours(store: &Arc<Store>, parts: &[Part]) -> BTreeMap<usize, 
     given.try_iter().collect()
 }
 
-/// The digest of its copy, and all bytes of a part, checked.
+/// Returns the copy's digest and the verified data of the range.
 fn read_part(store: &Arc<Store>, part: Part) -> Result<(Sha256, Bytes), Failure> {
     let reader = store.read(part.blob_id)?;
     let CopyRecord { size, sha256, .. } = reader.record();

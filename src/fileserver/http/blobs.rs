@@ -31,8 +31,8 @@ use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
 use ringmaster_types::BlobId;
 
-/// For how long the rest of a refused body is read and thrown away, so that the sender gets to see the refusal: it is lost
-/// when a connection is closed on unread bytes. The sender ends it as soon as it has the answer.
+/// How long the rest of a refused body is drained. Closing a connection with unread data would lose the error response.
+/// The sender stops as soon as it receives the response.
 const DISCARD_TIME: Duration = Duration::from_secs(10);
 
 type Ctx = State<Arc<Context>>;
@@ -64,8 +64,8 @@ pub(super) async fn put(
     match stored.await {
         Ok(response) => Ok(response),
         Err(failure) => {
-            // Beside the answer: a sender that first had to be rid of its bytes would learn too late that it is to send them
-            // elsewhere, or never, where its connection breaks before that.
+            // Drain while responding. Otherwise the sender would learn too late that it must use another server, or
+            // never if the connection breaks first.
             task::spawn(discard(body.into_data_stream()));
             Err(failure.closing())
         }
@@ -125,7 +125,7 @@ pub(super) fn receipt(granted: &Granted, record: &CopyRecord) -> Result<Receipt,
 
 pub(super) async fn discard(mut body: BodyDataStream) {
     let reading = async { while let Some(Ok(_)) = body.next().await {} };
-    // Where it takes longer the sender may miss the refusal, and sees a broken connection instead.
+    // After a timeout the sender may see a broken connection instead of the refusal.
     let _ = tokio::time::timeout(DISCARD_TIME, reading).await;
 }
 
@@ -161,7 +161,7 @@ pub(super) async fn read(
         Ok(piece) => {
             served.inc_by(piece.len() as u64);
         }
-        // The connection is aborted: the reader learns that it broke off, this log why.
+        // The client only sees an aborted connection, so log the cause here.
         Err(error) => tracing::error!(%blob_id, %error, "a read was interrupted"),
     });
     answer.body(Body::from_stream(bytes)).map_err(internal)
@@ -182,7 +182,7 @@ pub(super) async fn head(
     answer.body(Body::empty()).map_err(internal)
 }
 
-/// The headers that say who answers, and with which copy.
+/// The headers that identify this server and the copy.
 fn described(granted: &Granted, record: &CopyRecord) -> Builder {
     let mut answer = Response::builder()
         .header(header::CONTENT_TYPE, "application/octet-stream")

@@ -31,9 +31,9 @@ use ringmaster_protocol::capability::Method;
 use ringmaster_protocol::problem::Code;
 use ringmaster_types::{BlobId, CopyId};
 
-/// How often in a row a broken connection is tried again without a byte gained.
+/// Maximum consecutive retries of a broken connection without progress.
 const ATTEMPTS: u32 = 2;
-/// A slower pace is taken for this one: at less, a connection could look stalled to the source.
+/// Lower rates are raised to this one, or the connection could look stalled to the source.
 const SLOWEST_PACE: u64 = 64 * 1024;
 
 pub(super) async fn copy(
@@ -69,16 +69,16 @@ pub(super) async fn copy(
     stored_answer(&context, &granted, &stored)
 }
 
-/// What is in the place where the copy is to go.
+/// The state of this server's existing copy of the blob to fetch.
 enum Here {
     Nothing,
-    /// A copy that is to be deleted, or whose bytes are not what was written.
+    /// The copy is scheduled for deletion, or damaged.
     GivesWay(CopyId),
     This(Stored),
 }
 
-/// A repeated request is answered without fetching the bytes again. Another copy is looked at: if it is good, two copies
-/// of one blob are meant for this server, which is somebody's mistake; if it is damaged, this one is its repair.
+/// Lets a retry succeed without fetching the data again. A different copy is verified: if it is intact the request
+/// conflicts, because a server holds one copy per blob; if it is damaged, the new copy repairs it.
 async fn already_here(context: &Context, blob_id: BlobId, request: &CopyRequest) -> Result<Here, Failure> {
     let store = Arc::clone(&context.store);
     match blocking(move || store.confirm(blob_id)).await? {
@@ -94,15 +94,14 @@ async fn already_here(context: &Context, blob_id: BlobId, request: &CopyRequest)
             Err(IntakeError::Store(StoreError::Missing)) => Ok(Here::Nothing),
             Err(error) => Err(error.into()),
         },
-        // What is damaged here gives way to the new copy.
+        // The new copy replaces a damaged one.
         Err(StoreError::Missing | StoreError::Damaged { .. }) => Ok(Here::Nothing),
         Err(error) => Err(error.into()),
     }
 }
 
-/// Where the source is, by the directory's last word. An address in the request would let whoever holds a capability
-/// send this server anywhere.
-/// `None` stands for this server.
+/// Looks up the source in the directory's latest server list. An address in the request would let any holder of a
+/// capability direct this server anywhere. `None` stands for this server.
 fn source(context: &Context, request: &CopyRequest) -> Result<Option<ServerAddress>, Failure> {
     let view = context.view.borrow();
     let source_id = request.source_server_id;
@@ -123,7 +122,7 @@ fn source(context: &Context, request: &CopyRequest) -> Result<Option<ServerAddre
     Ok(Some(ServerAddress { server_id: entry.server_id, epoch: entry.epoch, uuid: entry.uuid, url: entry.url.clone() }))
 }
 
-/// What becomes of the source's errors: the caller must be able to tell which of the two servers is at fault.
+/// Maps the source's errors so that the caller can tell which of the two servers is at fault.
 fn copy_failed(error: IntakeError) -> Failure {
     let code = match &error {
         IntakeError::Broken(cause) => match cause.downcast_ref() {
@@ -141,12 +140,12 @@ fn copy_failed(error: IntakeError) -> Failure {
     Failure::new(code, format!("Cannot read the copy from the source: {error}"))
 }
 
-/// A blob on its way here.
+/// The state of a transfer from the source.
 struct Fetch {
     source: Source,
     body: Option<BlobBody>,
     offset: u64,
-    /// In a row, without a byte gained.
+    /// Consecutive failures without progress.
     failures: u32,
     pace: Option<Pace>,
 }
@@ -162,7 +161,7 @@ impl Fetch {
         };
         let body = match &mut self.body {
             Some(body) => body,
-            // All bytes have come; only the end of the connection was not clean.
+            // All data has arrived, but the connection did not end cleanly.
             None if self.offset > 0 && self.offset >= self.source.request.size => return Ok(None),
             None => self.body.insert(self.source.open(address, self.offset).await?),
         };
@@ -188,7 +187,7 @@ impl Fetch {
     }
 }
 
-/// The blob as another server has it.
+/// The blob to fetch and the server that holds it.
 struct Source {
     peers: HttpBlobs,
     /// This server's store.
@@ -200,8 +199,8 @@ struct Source {
 }
 
 impl Source {
-    /// The bytes. Where the connection breaks, it goes on from there; if it broke because a chunk is damaged, the source
-    /// says so at the second request, which begins with that chunk.
+    /// Streams the data, resuming after a broken connection. If a damaged chunk caused the break, the source reports
+    /// that on the next request, which starts at that chunk.
     fn stream(self, pace: Option<Pace>) -> impl Stream<Item = Result<Bytes, BlobError>> + Send {
         let state = Fetch { source: self, body: None, offset: 0, failures: 0, pace };
         stream::unfold(Some(state), |state| async move {
@@ -228,7 +227,7 @@ impl Source {
     }
 
     async fn open(&self, address: &ServerAddress, offset: u64) -> Result<BlobBody, BlobError> {
-        // The first request takes the blob whatever its size, so that another size is noticed.
+        // The first request has no range, so that a size mismatch is detected.
         let range = (offset > 0).then_some(offset..self.request.size);
         Ok(self.peers.get_with(address, self.blob_id, range, &self.request.source_capability).await?.body)
     }

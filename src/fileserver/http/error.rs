@@ -1,4 +1,4 @@
-//! Errors as answers, and the one place where they are logged.
+//! Converts errors into responses, and logs them in one place.
 
 use std::sync::Arc;
 
@@ -18,14 +18,14 @@ use ringmaster_protocol::batch::BatchFailure;
 use ringmaster_protocol::blob::headers;
 use ringmaster_protocol::problem::{Code, MEDIA_TYPE, Problem};
 
-/// A call that came to nothing. It becomes a problem document in [`finish`], which knows the request's id.
+/// A failed call. It becomes a problem document in [`finish`], which knows the request id.
 #[derive(Clone, Debug)]
 pub(super) struct Failure {
     pub(super) code: Code,
     detail: String,
-    /// Whether the connection is of no use any more, because a part of the request is still under way on it.
+    /// Whether the connection must be closed, because part of the request is still in flight.
     closes: bool,
-    /// Why the disk takes no writes, where that is the cause.
+    /// The reason why the disk refuses writes, if that caused the error.
     refusal: Option<Arc<str>>,
 }
 
@@ -34,12 +34,12 @@ impl Failure {
         Self { code, detail: detail.into(), closes: false, refusal: None }
     }
 
-    /// For a disk that takes no writes.
+    /// The error for a disk that refuses writes.
     fn refusing(why: Arc<str>, error: &StoreError) -> Self {
         Self { refusal: Some(why), ..Self::new(Code::NoFileServer, error.to_string()) }
     }
 
-    /// As one of several outcomes of a call.
+    /// Logs the error and converts it into the result of one batch item.
     pub(super) fn of_one(self, request_id: &str) -> BatchFailure {
         let Self { code, detail, refusal, .. } = self;
         tracing::warn!(request_id, code = code.as_str(), detail, "cannot store or read a copy in a batch");
@@ -89,7 +89,7 @@ impl From<IntakeError> for Failure {
     }
 }
 
-/// Names each request, and turns failures into problem documents.
+/// Assigns each request an id, and turns failures into problem documents.
 pub(super) async fn finish<F: Future<Output = Response>>(
     context: &Context,
     request: Request,

@@ -44,17 +44,17 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::health::Health;
 use ringmaster_protocol::problem::Code;
 
-/// The longest that another file server may leave a copying without a byte.
+/// A copy from another file server fails after this long without data.
 const STALL: Duration = Duration::from_secs(150);
 /// The requests with a JSON body are small.
 const MAX_JSON_BYTES: usize = 64 * 1024;
-/// For such a body.
+/// Timeout for reading a JSON body.
 const JSON_DEADLINE: Duration = Duration::from_secs(10);
 
-/// How many copies are verified at a time; more would only take the disk from those who read.
+/// Maximum concurrent verifications. More would only take disk bandwidth from readers.
 pub(super) const MAX_CHECKS: usize = 4;
 
-/// What the endpoints work with.
+/// State shared by the request handlers.
 pub(super) struct Context {
     pub(super) store: Arc<Store>,
     pub(super) view: watch::Receiver<View>,
@@ -64,7 +64,7 @@ pub(super) struct Context {
     pub(super) generation: Arc<GenerationGuard>,
     pub(super) clock: SharedClock,
     pub(super) advertise: String,
-    /// For copies from other file servers.
+    /// The client for fetching copies from other file servers.
     pub(super) peers: HttpBlobs,
     pub(super) scrub: Demand,
     pub(super) positions: Arc<PositionFile>,
@@ -77,7 +77,7 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// Starts an authorized call that moves data, once it has its turn.
+    /// Waits until load control admits an authorized data transfer.
     async fn admit(&self, caller: &Caller) -> MeteredCall {
         self.metrics.load.admit(caller.traffic(), &self.clock).await
     }
@@ -112,7 +112,7 @@ async fn unknown() -> Failure {
     )
 }
 
-/// The framework adds the methods that the call does take, as `Allow`.
+/// Axum adds the `Allow` header.
 async fn other_method(method: AskedMethod) -> Response {
     if method == AskedMethod::OPTIONS {
         return StatusCode::NO_CONTENT.into_response();
@@ -121,7 +121,7 @@ async fn other_method(method: AskedMethod) -> Response {
     Failure::new(Code::MethodNotAllowed, detail).into_response()
 }
 
-/// Who is here. Not where the disk hangs: nobody is to come for what cannot be had.
+/// Reports this server's identity. Fails while the disk hangs, so that callers avoid the server.
 async fn healthz(State(context): State<Arc<Context>>) -> Response {
     let view = context.view.borrow().clone();
     if view.hangs {
@@ -132,7 +132,7 @@ async fn healthz(State(context): State<Arc<Context>>) -> Response {
     Json(Health { status: "ok".to_owned(), url, cluster_id, server_id, epoch: view.epoch }).into_response()
 }
 
-/// What is told to those who watch this server.
+/// Renders the Prometheus metrics.
 pub(super) async fn metrics_page(context: &Context) -> Result<Bytes, String> {
     let (store, metrics) = (Arc::clone(&context.store), Arc::clone(&context.metrics));
     let epoch = context.view.borrow().epoch.map_or(0, |epoch| epoch.0);
@@ -142,7 +142,7 @@ pub(super) async fn metrics_page(context: &Context) -> Result<Bytes, String> {
     Ok(text.into())
 }
 
-/// A small JSON body, whatever its content type says.
+/// Reads a small JSON body, ignoring its content type.
 async fn read_json<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
     let invalid = |detail: String| Failure::new(Code::InvalidRequest, detail);
     let mut body = body.into_data_stream();
@@ -153,7 +153,7 @@ async fn read_json<T: DeserializeOwned>(body: Body) -> Result<T, Failure> {
         .map_err(|error| invalid(format!("The request body is not the expected JSON: {error}.")))
 }
 
-/// A body of at most so many bytes, whose sender pauses for no longer than `pause`.
+/// Reads a body of at most `max_bytes`. Fails if no data arrives for `stall_timeout`.
 async fn read_whole(body: &mut BodyDataStream, most: usize, pause: Duration) -> Result<Bytes, Failure> {
     let invalid = |detail: String| Failure::new(Code::InvalidRequest, detail);
     let mut whole = BytesMut::new();

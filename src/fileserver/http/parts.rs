@@ -1,7 +1,7 @@
-//! The parts of one call are read by one thread while that is quick, and side by side once it is not.
+//! Reads the parts of a batch on one thread while that is fast, and in parallel otherwise.
 //!
-//! What the kernel has in memory is read in less time than a thread takes to wake up. What comes from a disk is to wait in the
-//! disk's queue, and not behind a sector that takes seconds.
+//! Reading from the page cache is faster than waking a thread. Disk reads should wait in the disk's queue, not behind a
+//! sector that takes seconds.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -13,24 +13,24 @@ use tokio::time::timeout;
 
 use crate::transfer::blocking;
 
-/// One thread reads alone while it gets through [`QUICK`] parts in each such time. Eyeballed: a part of one seek.
+/// A single thread is used while it reads [`MIN_PARTS_PER_WINDOW`] parts in each such window. An estimate: a fraction
+/// of one seek.
 const ALONE: Duration = Duration::from_millis(2);
 const QUICK: usize = 16;
-/// So many join it then, at the most: writes need threads of the same pool.
+/// Bounded because writes need threads from the same pool.
 const HELPERS: usize = 16;
 
 struct Reading<T> {
-    /// The first that nobody has begun.
+    /// The index of the first part that no thread has started.
     next: usize,
     found: Vec<Option<T>>,
 }
 
 fn lock<T>(reading: &Mutex<Reading<T>>) -> MutexGuard<'_, Reading<T>> {
-    // Each change is one step.
     reading.lock()
 }
 
-/// What `read`, which blocks, gives for each number below `count`; nothing for those that it has not given when `late` comes.
+/// Calls the blocking `read` for each index below `count`. Results that are not ready at `deadline` are `None`.
 pub(super) async fn read_all<T: Send + 'static>(
     count: usize,
     late: impl Future<Output = ()>,
@@ -84,7 +84,7 @@ mod tests {
 
     #[tokio::test]
     async fn parts_that_hang_hold_up_neither_the_others_nor_the_answer() {
-        // None ends before all have begun.
+        // No read finishes until all have started.
         let all = Barrier::new(9);
         let found = read_all(9, pending(), move |at| (all.wait(), at).1);
         let found = timeout(Duration::from_secs(60), found).await.expect("they are read side by side");

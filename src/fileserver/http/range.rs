@@ -1,4 +1,4 @@
-//! `Range` headers (RFC 9110, section 14), of which one part of bytes is served.
+//! `Range` headers (RFC 9110, section 14). Only single byte ranges are supported.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Whether a copy, or everything, is still what was written.
+//! Handlers that verify one copy or start a scrub.
 
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub(super) async fn verify(
     let record = check(&context.store, blob_id, Some(copy_id), pace.as_mut()).await?;
     let store = Arc::clone(&context.store);
     let confirm = move || {
-        // A disk that takes no writes must still vouch for what may be the last copy.
+        // A disk that refuses writes must still confirm the copy, which may be the last one.
         if let Err(error) = store.reaffirm(&record) {
             tracing::warn!(%blob_id, %error, "cannot rewrite a copy that precedes unreadable pack records");
         }
@@ -45,7 +45,7 @@ pub(super) async fn verify(
     Ok(Json(receipt(&granted, &record)?).into_response())
 }
 
-/// Everything is to be read and checked, as fast as is allowed.
+/// Starts a scrub of all copies at the maximum allowed rate.
 pub(super) async fn scrub(State(context): State<Arc<Context>>, caller: Caller) -> Result<Response, Failure> {
     authorize(&context, &caller, Method::Scrub, None).await?;
     context.scrub.make();

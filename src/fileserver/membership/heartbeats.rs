@@ -1,6 +1,6 @@
-//! How full and how sound the disk is, told to each directory node with every heartbeat.
+//! Heartbeats, which report the disk's usage and health to every directory node.
 //!
-//! A disk that does not answer sends none: its server looks dead to the others, and is no use to them.
+//! No heartbeats are sent while the disk is unresponsive, so that the unusable server looks dead.
 
 use std::sync::Arc;
 
@@ -13,8 +13,7 @@ use crate::transfer::blocking;
 use ringmaster_protocol::registration::{HeartbeatAnswer, HeartbeatRequest, IDLE_LOAD};
 
 impl Membership {
-    /// The free space is asked for where blocking is allowed: a disk that hangs must look like a dead server, not hang
-    /// everything else.
+    /// Measures the disk on a blocking thread, so that a hung disk stops only the heartbeats.
     pub(super) fn measure(&mut self) {
         if let Some(since) = self.measuring {
             if since.elapsed() >= HANGS && self.hangs(true) {
@@ -37,7 +36,7 @@ impl Membership {
         }));
     }
 
-    /// Whether that is news.
+    /// Records whether the disk hangs. Returns whether that changed.
     fn hangs(&self, hangs: bool) -> bool {
         self.view.send_if_modified(|view| std::mem::replace(&mut view.hangs, hangs) != hangs)
     }

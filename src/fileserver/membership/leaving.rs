@@ -1,7 +1,7 @@
-//! The end of a file server in good order.
+//! Graceful shutdown of a file server.
 //!
-//! It says so with heartbeats, until its port is closed: requests that are still in hand must not look as if their server had
-//! died, nothing new is to come, and its copies are waited for.
+//! Heartbeats announce the shutdown until the port is closed. The directory then does not consider the server dead
+//! during its last requests, sends it no new work, and waits for its copies to return.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Event, Membership};
 
-/// For so long after its port is closed a server goes on saying so, where a node does not answer.
+/// How long the server keeps trying to notify an unresponsive node after its port is closed.
 const LAST_WORD: Duration = Duration::from_secs(2);
 
 impl Membership {
-    /// Returns once the port is `closed`, and each node knows or cannot be told.
+    /// Returns once the port is `closed`, and each node is notified or unreachable.
     pub(super) async fn leave(&mut self, closed: &CancellationToken) {
-        // Who was never admitted is missed by nobody.
+        // A server that was never admitted has nothing to announce.
         if self.own().is_none() {
             return closed.cancelled().await;
         }
@@ -45,13 +45,13 @@ impl Membership {
                     Event::Beat { url, last, .. } => {
                         if let Some(node) = self.nodes.iter_mut().find(|node| node.url == url) {
                             (node.waiting, node.knows) = (false, last);
-                            // That one was under way before. The node still has to hear it.
+                            // This heartbeat predates the shutdown, so the node needs another.
                             if !last {
                                 self.measure();
                             }
                         }
                     }
-                    // It is not coming any more.
+                    // Registration is irrelevant during shutdown.
                     Event::Prepared(_) | Event::Registered { .. } | Event::Kept { .. } => {}
                 },
             }

@@ -1,4 +1,4 @@
-//! Where the scrubber is, in a file of its own.
+//! Persists the scrubber's position.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use ringmaster_types::{BlobId, CopyId};
 
 const FILE: &str = "scrub.json";
 
-/// Not more often is the file written in the middle of a pass.
+/// Minimum interval between saves during a pass.
 fn period() -> Duration {
     tuned_delay("scrub progress period", 60_000, 1..=2_000)
 }
@@ -22,31 +22,31 @@ fn period() -> Duration {
 /// Times are milliseconds since the Unix epoch by this machine's wall clock.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Progress {
-    /// Of the last pass, whether or not it is under way.
+    /// The start of the latest pass, finished or not.
     pub(super) begun_wall_ms: Option<u64>,
-    /// Of the last pass that was done.
+    /// The end of the last completed pass.
     pub(super) completed_wall_ms: Option<u64>,
     pub(super) pass: Option<Pass>,
 }
 
-/// A pass that is under way.
+/// The position and counters of a pass in progress.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Pass {
     pub(super) begun_wall_ms: u64,
-    /// Whether somebody asked for it.
+    /// Whether the pass was explicitly requested.
     pub(super) demanded: bool,
-    /// The last blob with files of its own that was looked at.
+    /// The last unpacked blob that was scrubbed.
     pub(super) after: Option<BlobId>,
-    /// The copy that was read last, and how many of its bytes were found good.
+    /// The copy that was read last, and how many of its bytes are verified.
     #[serde(default)]
     pub(super) within: Option<(BlobId, CopyId, u64)>,
-    /// Those are done.
+    /// All unpacked blobs are scrubbed.
     #[serde(default)]
     pub(super) past_files: bool,
-    /// The last file with small copies that was looked at.
+    /// The last pack segment that was scrubbed.
     #[serde(default)]
     pub(super) segment: Option<u32>,
-    /// The newest one when those with files of their own were done: what is written meanwhile is the next pass's.
+    /// The newest segment when the unpacked blobs were finished. Later segments belong to the next pass.
     #[serde(default)]
     pub(super) last_segment: Option<u32>,
     pub(super) blobs: u64,
@@ -55,7 +55,7 @@ pub(super) struct Pass {
 }
 
 impl Progress {
-    /// Begins a pass at the first blob, in place of one that may be under way.
+    /// Begins a pass at the first blob, replacing any pass in progress.
     pub(super) fn begin(&mut self, now_wall_ms: u64, demanded: bool) {
         self.begun_wall_ms = Some(now_wall_ms);
         self.pass = Some(Pass {
@@ -72,7 +72,7 @@ impl Progress {
         });
     }
 
-    /// How many bytes of this very copy the pass has found good.
+    /// How many bytes of this copy the pass has verified.
     pub(super) fn offset_in(&self, copy: &CopyRecord) -> u64 {
         match self.pass.as_ref().and_then(|pass| pass.within) {
             Some((blob_id, copy_id, offset)) if (blob_id, copy_id) == (copy.blob_id, copy.copy_id) => offset,
@@ -80,7 +80,7 @@ impl Progress {
         }
     }
 
-    /// So many more are.
+    /// Records that `bytes` more of the copy are verified.
     pub(super) fn advance(&mut self, copy: &CopyRecord, bytes: u64) {
         let offset = self.offset_in(copy) + bytes;
         if let Some(pass) = &mut self.pass {
@@ -120,7 +120,7 @@ pub(super) struct ProgressFile {
 }
 
 impl ProgressFile {
-    /// A file that is not there, or not what was written, is a scrubber's that has not begun.
+    /// A missing or corrupt file is treated as no progress.
     pub(super) fn open(data_dir: &Path) -> (Self, Progress) {
         let path = data_dir.join(FILE);
         let progress = fs::read(&path).ok().and_then(|text| serde_json::from_slice(&text).ok());
@@ -136,7 +136,7 @@ impl ProgressFile {
         self.saved = Instant::now();
     }
 
-    /// Not synced: what a power cut takes is read once more.
+    /// Does not sync: progress lost in a power cut only causes data to be read again.
     pub(super) fn write(&self, progress: &Progress) -> std::io::Result<()> {
         let mut file = fs::private().create(true).truncate(true).open(&self.temporary)?;
         file.write_all(&serde_json::to_vec(progress)?)?;

@@ -1,4 +1,4 @@
-//! Small copies that came in one call, and parts that go in one.
+//! Batched writes and reads of small copies.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use ringmaster_platform::hashing::sha256;
 use ringmaster_protocol::batch::{BatchedCopy, Part};
 use ringmaster_types::Sha256;
 
-/// No other copy of a call is read without a thread of its own after so many bytes: about a tenth of a millisecond of work.
+/// Bytes that one call may read from the page cache without a blocking thread: about 0.1 ms of work.
 fn cached_bytes() -> usize {
     tuned_count("cached read bytes", 256 * 1024, 0..=32_768)
 }
 
 impl Store {
-    /// Stores copies of different blobs that share their syncs, and answers for each in their order. Nothing for one that is
-    /// too large for a pack here: that is [`Self::store_alone`]'s, beside others of its kind and not behind them.
+    /// Packs copies of different blobs with shared syncs, and returns their results in order. `None` means too large
+    /// for a pack; the caller stores those concurrently with [`Self::store_unpacked`].
     pub(crate) fn store_packed(self: &Arc<Self>, copies: &[BatchedCopy]) -> Vec<Option<Result<Stored, StoreError>>> {
         let mut room = Reserved::none(Arc::clone(self));
         let space = self.writing_anew(|| disk::space(&self.layout.blobs));
@@ -60,7 +60,7 @@ impl Store {
         Ok(Small { record, replaces: None, bytes: &copy.bytes })
     }
 
-    /// Gives the first parts, each with the digest of its copy, as far as they are packed, sound and in memory. It does not block.
+    /// Returns the leading parts that are packed, intact and cached, each with its copy's digest. Does not block.
     pub(crate) fn read_cached(&self, parts: &[Part]) -> Vec<(Sha256, Bytes)> {
         let mut bytes_read = 0;
         let read = |part: &Part| {
@@ -71,8 +71,8 @@ impl Store {
         parts.iter().map_while(read).collect()
     }
 
-    /// Reads those of the parts that lie near one another in packs and are sound, and gives `take` each with its position, for as
-    /// long as it answers true. The others are [`Self::read`]'s.
+    /// Passes the intact parts that are close together in a segment to `visit`, with their index, until it returns
+    /// false. Use [`Self::read`] for the others.
     pub(crate) fn read_neighbours(&self, parts: &[Part], mut take: impl FnMut(usize, Sha256, Bytes) -> bool) {
         let blobs: Vec<_> = parts.iter().map(|part| part.blob_id).collect();
         self.packs.read_neighbours(&blobs, |at, digest, bytes| {
@@ -81,10 +81,10 @@ impl Store {
         });
     }
 
-    /// Stores a copy that is in memory as a whole.
+    /// Stores a copy that is entirely in memory.
     ///
     /// # Errors
-    /// As [`Writer::commit`](super::Writer::commit).
+    /// As [`CopyWriter::commit`](super::CopyWriter::commit).
     pub(crate) fn store_alone(self: &Arc<Self>, copy: &BatchedCopy) -> Result<Stored, StoreError> {
         let length = Some(copy.bytes.len() as u64);
         let new = NewCopy { blob_id: copy.blob_id, copy_id: copy.copy_id, length, replaces: None };

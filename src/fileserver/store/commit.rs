@@ -1,4 +1,4 @@
-//! Putting a finished copy in its place, and taking one away.
+//! Commits and deletes copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,19 +20,19 @@ use ringmaster_types::{BlobId, CopyId};
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stored {
     pub(crate) record: CopyRecord,
-    /// Whether this very copy was there before.
+    /// Whether the same copy was already stored.
     pub(crate) existed: bool,
 }
 
 impl Stored {
-    /// For a copy whose receipt is sent next.
+    /// Call this only when the copy's receipt is sent next.
     pub(crate) fn new(record: CopyRecord, existed: bool) -> Self {
         observe(|| hooks::Stored { blob_id: record.blob_id, copy_id: record.copy_id });
         Self { record, existed }
     }
 }
 
-/// A copy that is in memory as a whole.
+/// A small copy to be packed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Small<'a> {
     pub(super) record: CopyRecord,
@@ -41,16 +41,16 @@ pub(super) struct Small<'a> {
     pub(super) bytes: &'a [u8],
 }
 
-/// What is in the place of a new copy.
+/// The existing copy, if any, of a blob that is being stored.
 enum Occupant {
     None,
-    /// A copy that gives way, but only once the new one is durable: even a damaged copy may hold the last good chunks.
+    /// A copy to remove, but only once the new one is durable: even a damaged copy may hold the last good chunks.
     Replaced,
     /// The same copy.
     Same(Stored),
 }
 
-/// See [`Store::delete`].
+/// See [`BlobStore::delete`].
 const NO_COPY: CopyId = CopyId(0);
 
 /// Where the copy that a deletion names is stored.
@@ -106,7 +106,8 @@ impl Store {
             observe(|| FileReliedOn(path.clone()));
             self.packs.delete(blob_id)?.map(|outcome| self.packs.settle(&outcome)).transpose()?;
         }
-        // Blobs with neighbouring ids come together. A caller that finds this one meanwhile syncs its name too, see `occupant`.
+        // Unlock before the sync, because blobs with neighbouring ids arrive together. A caller that finds this blob
+        // meanwhile syncs its name too; see `occupant`.
         drop(shard);
         if !is_injected(InjectedBug::NoBlobDirectorySync) {
             names.sync()?;
@@ -114,12 +115,11 @@ impl Store {
         Ok(Stored::new(*record, false))
     }
 
-    /// Stores small copies of different blobs among others. They share a sync, and each has an outcome of its own.
+    /// Appends small copies of different blobs to a pack. They share a sync, and each has its own result.
     ///
-    /// The locks are held until all are written, and not while they are synced: what comes next for the same shards is written
-    /// meanwhile.
+    /// The shard locks are released before the sync, so that the next batch can be written meanwhile.
     pub(super) fn pack(&self, copies: &[Small<'_>]) -> Vec<Result<Stored, StoreError>> {
-        // In the order of their numbers: of two batches none ever has what the other one waits for.
+        // Lock the shards in ascending order to prevent deadlocks between batches.
         let numbers: BTreeSet<u8> = copies.iter().map(|copy| position(copy.record.blob_id).0).collect();
         let mut shards: BTreeMap<u8, _> = numbers.into_iter().map(|number| (number, self.shard(number))).collect();
         let written: Vec<_> = copies
@@ -185,7 +185,7 @@ impl Store {
         if !self.packs.may_be_overruled(blob_id)? {
             return Ok(());
         }
-        // Before the lock, which a write that hangs may be holding.
+        // Check before taking the lock, which a hung write may hold.
         self.refusal().map_or(Ok(()), |why| Err(StoreError::Refused(why)))?;
         let _shard = self.shard(position(blob_id).0);
         self.packs.rest(blob_id);
@@ -196,8 +196,8 @@ impl Store {
         Ok(())
     }
 
-    /// Makes the name of a copy durable that was found in its place: a process that was killed may have put it there, and not
-    /// synced the directory. Packed ones are synced when the index takes them in.
+    /// Syncs the directory of an existing copy, which a killed process may have renamed without a sync. Packed copies
+    /// are synced before they are indexed.
     fn sync_name(&self, blob_id: BlobId) -> Result<(), StoreError> {
         if disk::exists(&self.layout.data(blob_id))? {
             let (shard_number, leaf_number) = position(blob_id);
@@ -206,8 +206,8 @@ impl Store {
         Ok(())
     }
 
-    /// Deletes exactly the copy named, and answers whether it was there. A copy whose record is damaged goes as well, unless
-    /// the index knows that it is another copy. [`NO_COPY`] names no copy: with it, only one whose record is damaged goes.
+    /// Deletes exactly the named copy, and returns whether it existed. A copy with a damaged record is also deleted,
+    /// unless the index identifies it as another copy. With [`NO_COPY`], only a copy with a damaged record is deleted.
     ///
     /// # Errors
     /// `Io` or `Refused`.
@@ -231,8 +231,8 @@ impl Store {
         self.writing(|| self.packs.freeing(&mut take_away)).map(|()| true)
     }
 
-    /// Deletes those of the copies that are packed. They share their syncs, and each has an outcome of its own, as
-    /// [`Self::delete`] has it. Nothing for one that has files of its own: that is [`Self::delete`]'s.
+    /// Deletes packed copies with shared syncs, and returns a result for each as [`Self::delete`] does. `None` means
+    /// that the copy must be passed to [`Self::delete`], because it has its own file or is not packed.
     pub(crate) fn delete_packed(&self, copies: &[(BlobId, CopyId)]) -> Vec<Option<Result<bool, StoreError>>> {
         let begin = |&(blob_id, copy_id): &(BlobId, CopyId)| {
             let _shard = self.shard(position(blob_id).0);
@@ -303,7 +303,7 @@ impl Store {
         index_error.filter(|_| !in_file).map_or(Ok(Meant { in_pack, in_file, is_file_hidden }), Err)
     }
 
-    /// Reports to the simulator that the copy of a blob is about to go.
+    /// Reports to the simulator that the copy of a blob is about to be erased.
     fn observe_erasure(&self, blob_id: BlobId, replaced_by: Option<CopyId>) {
         observe(|| {
             let recorded = self.head(blob_id).ok().map(|record| record.copy_id);
@@ -339,8 +339,8 @@ impl Store {
         self.clear_old(blob_id, &names)
     }
 
-    /// Makes all directories of a shard where they are not there, with their names synced once in this process: that they
-    /// are there does not yet say that they would be after a power cut.
+    /// Creates a shard's directories, and syncs them once per process, because an existing directory may not be durable
+    /// yet.
     fn ensure_leaves(&self, shard: &mut Shard, shard_number: u8) -> Result<(), StoreError> {
         if shard.durable {
             return Ok(());
@@ -352,7 +352,7 @@ impl Store {
     }
 }
 
-/// Never below 0, because a file may have grown, or have been put there by hand, since the count.
+/// Stops at 0, because a file may have grown, or have been added by hand, since the count.
 fn lower(total: &AtomicU64, by: u64) {
     _ = total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |total| Some(total.saturating_sub(by)));
 }

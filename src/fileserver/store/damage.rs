@@ -1,4 +1,4 @@
-//! The damage that was met and has still to be reported. Whoever meets damage only leaves a note here; one task reports.
+//! The queue of unreported damage. Readers only enqueue; one task sends the reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,21 +12,20 @@ use super::{Store, StoreError};
 use crate::hooks::{tuned_count, tuned_delay};
 use ringmaster_types::{BlobId, CopyId};
 
-/// A damaged copy that many people read is reported once in this time, which a repair usually takes.
+/// A damaged copy is reported at most once in this interval, the usual duration of a repair.
 fn quiet() -> Duration {
     tuned_delay("damage report pause", 60_000, 1_000..=10_000)
 }
 
-/// More notes than this are dropped: the scrubber finds the same damage again.
+/// Entries beyond this limit are dropped; the scrubber finds the damage again.
 fn max_notes() -> usize {
     tuned_count("damage notes", 1024, 4..=64)
 }
 
-/// A damaged copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Damage {
     pub(crate) blob_id: BlobId,
-    /// Nothing where its record is damaged as well, so that nobody can tell which copy it was.
+    /// `None` if the copy's record is damaged too.
     pub(crate) copy_id: Option<CopyId>,
 }
 
@@ -34,13 +33,13 @@ pub(crate) struct Damage {
 pub(super) struct DamageQueue {
     notes: Mutex<Notes>,
     added: Notify,
-    /// How often some was met and will not be reported.
+    /// The number of dropped reports.
     missed: AtomicU64,
 }
 
 #[derive(Debug, Default)]
 struct Notes {
-    /// In the order of their ids: which one goes first does not matter.
+    /// Sorted by id, because the order of reports does not matter.
     waiting: BTreeSet<Damage>,
     reported: BTreeMap<Damage, Instant>,
 }
@@ -64,17 +63,17 @@ impl DamageQueue {
         self.missed.load(Ordering::Relaxed)
     }
 
-    /// No code that holds this can panic between two steps of one change.
+    /// No holder of this lock can panic in the middle of an update.
     fn notes(&self) -> MutexGuard<'_, Notes> {
         self.notes.lock()
     }
 }
 
 impl Store {
-    /// Waits for a damaged copy that has to be reported. It stays noted until [`Self::damage_reported`]. For one task.
+    /// Waits for unreported damage, which stays queued until [`Self::damage_reported`]. Only one task may call this.
     pub(crate) async fn damage_to_report(&self) -> Damage {
         loop {
-            // Bound to a name, so that the lock is let go of before the wait.
+            // A separate statement, so that the lock is released before the wait.
             let first = self.damage.notes().waiting.first().copied();
             match first {
                 Some(damage) => return damage,
@@ -83,12 +82,11 @@ impl Store {
         }
     }
 
-    /// Whether some of it has still to be reported.
     pub(crate) fn has_damage_to_report(&self) -> bool {
         !self.damage.notes().waiting.is_empty()
     }
 
-    /// The damage has been reported.
+    /// Dequeues the damage, and suppresses repeated reports for a while.
     pub(crate) fn damage_reported(&self, damage: Damage) {
         let mut notes = self.damage.notes();
         notes.waiting.remove(&damage);
@@ -97,19 +95,18 @@ impl Store {
         }
     }
 
-    /// The damaged copy is not there any more.
+    /// Dequeues damage whose copy no longer exists.
     pub(crate) fn damage_gone(&self, damage: Damage) {
         self.damage.notes().waiting.remove(&damage);
     }
 
-    /// Whether the copy is damaged cannot be told now: who meets it again notes it again.
+    /// Drops damage that cannot be confirmed now. The next reader to find it queues it again.
     pub(crate) fn damage_unclear(&self, damage: Damage) {
         self.damage.missed.fetch_add(1, Ordering::Relaxed);
         self.damage_gone(damage);
     }
 
-    /// The size of a copy that was met damaged, as far as it is known; nothing where it is gone, or another copy is in its
-    /// place. Its bytes are not read again.
+    /// The best known size of a damaged copy; `None` if it was deleted or replaced. Does not reread the data.
     ///
     /// # Errors
     /// `Io`, or a copy by a newer release.

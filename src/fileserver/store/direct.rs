@@ -69,7 +69,7 @@ pub(super) fn write(file: &File, bytes: &[u8], direct: usize, offset: u64) -> io
 pub(super) struct Reads {
     /// Large reads since the last fast one.
     slow: AtomicU32,
-    /// What is left of [`CACHED_AFTER_STALL`].
+    /// The remaining reads of [`CACHED_AFTER_STALL`].
     cached: AtomicU32,
 }
 

@@ -9,27 +9,26 @@ use rustix::io::Errno;
 use super::StoreError;
 use ringmaster_platform::fs::{self, File};
 
-/// Bytes of a file system.
+/// The size and free space of a file system, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Space {
     pub(super) total: u64,
     pub(super) free: u64,
-    /// It is mounted so that nothing can be written.
+    /// The file system is mounted read-only.
     pub(super) read_only: bool,
 }
 
-/// A copy takes an inode. Where fewer than this are free, the file system is as good as full: so many writers may be
-/// at work.
+/// With fewer free inodes the file system counts as full, because this many writers may each need one.
 const LEAST_INODES: u64 = 256;
 
 pub(super) fn space(dir: &Path) -> Result<Space, StoreError> {
     let stat = fs::space(dir).map_err(failed("cannot measure the free space of", dir))?;
-    // File systems that make inodes as they need them count none.
+    // File systems that allocate inodes dynamically report a total of 0.
     let out_of_inodes = stat.total_inodes > 0 && stat.free_inodes < LEAST_INODES.min(stat.total_inodes / 100);
     Ok(Space { total: stat.total, free: if out_of_inodes { 0 } else { stat.free }, read_only: stat.read_only })
 }
 
-/// Reserves a part of a file that is about to be written. A file system that cannot do that is written to all the same.
+/// Preallocates a range of a file. Does nothing if the file system lacks support.
 pub(super) fn preallocate(file: &File, path: &Path, part: Range<u64>) -> Result<(), StoreError> {
     match file.preallocate(part) {
         Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::OPNOTSUPP | Errno::NOSYS | Errno::INVAL)) => {
@@ -43,7 +42,7 @@ pub(super) fn rename(from: &Path, to: &Path) -> Result<(), StoreError> {
     fs::rename(from, to).map_err(failed("cannot rename a file to", to))
 }
 
-/// Removes a file; one that is not there is no error.
+/// Removes a file, and returns whether it existed.
 pub(super) fn remove(path: &Path) -> Result<bool, StoreError> {
     match fs::remove_file(path) {
         Ok(()) => Ok(true),
@@ -56,7 +55,7 @@ pub(super) fn exists(path: &Path) -> Result<bool, StoreError> {
     fs::try_exists(path).map_err(failed("cannot check for", path))
 }
 
-/// An I/O error with what was being done. A full disk becomes its own kind.
+/// Adds the operation and path to an I/O error. A full disk becomes `Full`.
 pub(super) fn failed<'a>(doing: &'a str, path: &'a Path) -> impl FnOnce(io::Error) -> StoreError + 'a {
     move |error| {
         if is_full(&error) {
@@ -66,14 +65,15 @@ pub(super) fn failed<'a>(doing: &'a str, path: &'a Path) -> impl FnOnce(io::Erro
     }
 }
 
-/// Whether the disk itself cannot give back what was written: a sector, or what the file system keeps of a file.
+/// Whether the error means an unreadable sector or corrupt file system metadata.
 pub(super) fn is_damage(error: &io::Error) -> bool {
     [Errno::IO, Errno::UCLEAN, Errno::BADMSG].iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
-/// Has the kernel begin to write a part of a file that was just written, without waiting for it. A failure is told by the next sync.
+/// Starts writeback of a range without waiting. The next sync reports any failure.
 pub(super) fn begin_writing(file: &File, part: Range<u64>) {
-    // Linux starts the write-back of what it is asked to forget, and keeps those pages. `sync_file_range` would need `unsafe`.
+    // When asked to evict dirty pages, Linux starts their writeback and keeps them. `sync_file_range` would need
+    // `unsafe`.
     if !part.is_empty() {
         file.forget_cached(part.start, part.end - part.start);
     }

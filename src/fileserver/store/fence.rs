@@ -35,10 +35,10 @@ impl Fence {
         Self { closed: CancellationToken::new(), has_failed: Arc::clone(&self.has_failed), marker }
     }
 
-    /// Calls `distrust` if a sync of an earlier store has failed, and forgets the failure once that has succeeded.
+    /// Calls `mark_crashed` if a sync of an earlier store has failed, and clears the failure once that has succeeded.
     ///
     /// # Errors
-    /// That of `distrust`, or when the marker cannot be examined or removed.
+    /// If `mark_crashed` fails, or the marker cannot be examined or removed.
     pub(crate) fn hand_over(&self, distrust: impl FnOnce() -> anyhow::Result<()>) -> anyhow::Result<()> {
         let Some(marker) = &self.marker else { return Ok(()) };
         if self.has_failed.load(Ordering::SeqCst) || disk::exists(marker)? {
@@ -61,8 +61,8 @@ impl Fence {
         )
     }
 
-    /// Makes a file durable. A disk that is full or has become read-only is not fenced: the file is discarded, and nobody has
-    /// been told of it.
+    /// Makes a file durable. A disk that is full or has become read-only is not fenced: the file is discarded before it
+    /// is acknowledged.
     #[track_caller]
     pub(super) fn sync_file(&self, file: &File, path: &Path) -> Result<(), StoreError> {
         self.judge_file(file.sync_all(), path)
@@ -117,7 +117,7 @@ impl Fence {
     }
 }
 
-/// See [`Fence::names`].
+/// An open directory whose entries can be synced. See [`SyncFence::open_dir`].
 pub(super) struct Names<'a> {
     dir: File,
     path: &'a Path,
@@ -125,7 +125,7 @@ pub(super) struct Names<'a> {
 }
 
 impl Names<'_> {
-    /// Makes the names durable.
+    /// Makes the directory entries durable.
     #[track_caller]
     pub(super) fn sync(&self) -> Result<(), StoreError> {
         #[cfg(test)]

@@ -1,4 +1,4 @@
-//! A large copy on its way to the disk: a growing file in `tmp/`.
+//! Writes a large copy to a temporary file in `tmp/`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,16 +12,16 @@ use ringmaster_platform::fs::{self, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::simulation::tuned;
 
-/// The disk begins to write whenever so many bytes have come, and not only at the sync, during which none arrive. Eyeballed.
+/// Writeback starts after every this many bytes, because no data is received during a sync. An estimate.
 const WRITE_BEHIND_BYTES: u64 = 2 * 1024 * 1024;
 
-/// Below that, reserving space costs more than it tells.
+/// A smaller preallocation costs more than it gains.
 fn preallocate_bytes() -> u64 {
     tuned("blob preallocation bytes", 1024 * 1024, 4_096..=131_072)
 }
 
-/// How much is written between two syncs. It bounds what the last one has left to do, and thereby how long the receipt
-/// takes: a writer that waits for it drops the server after ten seconds. Eyeballed: a third of a second on a poor disk.
+/// Bytes written between syncs. This bounds the final sync and so the delay of the receipt, for which the sender waits
+/// ten seconds. An estimate: a third of a second on a slow disk.
 fn sync_bytes() -> u64 {
     tuned("blob sync bytes", 32 * 1024 * 1024, 8_192..=262_144)
 }
@@ -30,10 +30,10 @@ fn sync_bytes() -> u64 {
 pub(super) struct Growing {
     file: Temporary,
     fence: Fence,
-    /// They wait here for the end of the bytes: 64 KiB of them for the largest extent.
+    /// Chunk checksums, buffered until the trailer is written: 64 KiB for the largest extent.
     crcs: BlobCrc,
     written: u64,
-    /// Up to here it has space on the disk, as far as that was asked for.
+    /// The offset up to which space is preallocated.
     reserved: u64,
 }
 
@@ -51,7 +51,7 @@ pub(super) struct Temporary {
 pub(super) struct Leftovers(Arc<Mutex<Vec<PathBuf>>>);
 
 impl Leftovers {
-    /// Tries again to delete them.
+    /// Retries the deletions.
     pub(super) fn remove(&self) {
         // The lock is not held meanwhile, because the disk may hang.
         let mut paths = std::mem::take(&mut *self.paths());
@@ -92,7 +92,7 @@ impl Growing {
         Ok(Self { file, fence: store.layout.fence.clone(), crcs: BlobCrc::default(), written: 0, reserved: 0 })
     }
 
-    /// Has space on the disk for the bytes up to `through`, so that they lie together.
+    /// Preallocates space up to offset `through`, to keep the file contiguous.
     pub(super) fn reserve(&mut self, through: u64) -> Result<(), StoreError> {
         if through >= self.reserved + preallocate_bytes() {
             disk::preallocate(&self.file.data, &self.file.path, self.reserved..through)?;
@@ -124,7 +124,7 @@ impl Growing {
         self.crcs.clone().finish()
     }
 
-    /// Appends the trailer and makes the file durable; it has still to be put in its place.
+    /// Appends the trailer and syncs the file. The caller must still rename it into place.
     pub(super) fn finish(self, record: &CopyRecord) -> Result<Temporary, StoreError> {
         let trailer = trailer::encode(record, &self.crcs.into_chunks());
         self.file.data.write_all_at(&trailer, self.written).map_err(disk::failed("cannot write", &self.file.path))?;

@@ -1,4 +1,4 @@
-//! Listing what the store holds.
+//! Lists the stored blobs.
 
 use super::layout::{self, blob_in, position};
 use super::recovery::files_of;
@@ -10,15 +10,15 @@ use ringmaster_types::BlobId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Listed {
     pub(crate) blob_id: BlobId,
-    /// Of the blob; it may be an estimate where the record is damaged.
+    /// The blob's size; possibly an estimate if the record is damaged.
     pub(crate) size: u64,
-    /// Nothing where the record is damaged.
+    /// `None` if the record is damaged.
     pub(crate) record: Option<CopyRecord>,
 }
 
 impl Store {
-    /// The blobs with ids after `after`, in ascending order, at most `limit`; and whether there may be more. What
-    /// comes or goes meanwhile may be listed or not.
+    /// Returns up to `limit` blobs with ids after `after`, in ascending order, and whether there may be more.
+    /// Concurrent changes may or may not be reflected.
     ///
     /// # Errors
     /// `Io`.
@@ -34,7 +34,7 @@ impl Store {
         Ok((listed, more))
     }
 
-    /// As [`Self::list`], of those with files of their own, and without a look at the copies.
+    /// As [`Self::list`], but returns only the ids of unpacked blobs, without opening them.
     ///
     /// # Errors
     /// `Io`.
@@ -50,7 +50,8 @@ impl Store {
         Ok(ids)
     }
 
-    /// Visits the blobs with ids after `after`, in ascending order, until `visit` wants no more; whether it came to that.
+    /// Visits the blobs with ids after `after`, in ascending order, until `visit` returns false. Returns whether it
+    /// stopped early.
     fn walk(
         &self,
         after: Option<BlobId>,
@@ -72,7 +73,7 @@ impl Store {
         Ok(false)
     }
 
-    /// Of a directory, if it `has_files`, and of the packs.
+    /// The sorted blob ids of one leaf: from its directory if `has_files`, and from the packs if `with_packed`.
     pub(super) fn ids_of(
         &self,
         at: (u8, u8),

@@ -1,4 +1,4 @@
-//! Where things are on the disk. A path comes from ids alone; nothing that a user names ever reaches it.
+//! The on-disk layout. Paths are derived from ids alone, never from names that users supply.
 //!
 //! ```text
 //! blobs/ab/c/abcd…            the bytes, then a trailer       (32 hexadecimal digits: the blob id)
@@ -9,8 +9,8 @@
 //! sync-failed                 an empty file after a failed sync, see `fence.rs`
 //! ```
 //!
-//! Two levels, of 256 and 16, keep a directory at about 2,500 blobs where a server has ten million, and are made with a few
-//! hundred syncs.
+//! Two levels, of 256 and 16 directories, give about 2,500 blobs per directory on a server with ten million, and take a
+//! few hundred syncs to create.
 
 use std::ops::{Range, RangeInclusive};
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ use ringmaster_platform::fs::{self, DirEntry};
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId};
 
-/// The most directories in a shard.
+/// Maximum number of leaf directories per shard.
 pub(super) const MAX_LEAVES: usize = 16;
 
 /// The leading bits of a blob id that select its shard. The simulator has fewer directories, because each inventory lists all.
@@ -68,7 +68,7 @@ impl Layout {
         self.shard(shard).join(format!("{leaf:x}"))
     }
 
-    /// Makes all directories of a shard where they are not there, and syncs their names.
+    /// Creates any missing directories of a shard, and syncs their names.
     pub(super) fn make_leaves(&self, shard: u8) -> Result<(), StoreError> {
         for leaf in leaves().map(|leaf| self.leaf(shard, leaf)) {
             fs::create_dir_all(&leaf).map_err(disk::failed("cannot create the directory", &leaf))?;

@@ -1,15 +1,17 @@
 //! The blob store: immutable blobs on one disk, with checksums of all their bytes.
 //!
-//! Small ones are packed, many in a file (`packs/`). The rest of this is about large ones, which have a file each: the bytes as
-//! they are, then a trailer with their checksums and the copy's record (`trailer.rs`).
+//! Small blobs are packed into shared files (`packs/`). The rest of this text describes large blobs, which have one
+//! file each: the raw data, then a trailer with its checksums and the copy's record (`trailer.rs`).
 //!
-//! **Write.** The file grows in `tmp/` and is synced. Its rename into place is the commit point. The directory is synced; only
-//! then is there a receipt. So a crash leaves a whole copy, or a file in `tmp/`, which [`Store::open`] removes.
+//! **Write.** The file is written in `tmp/` and synced. Its rename into place is the commit point. A receipt is sent
+//! only after the directory is synced. So a crash leaves a complete copy, or a file in `tmp/`, which
+//! [`BlobStore::open`] removes.
 //!
-//! A file without a sound trailer was damaged later. It is kept, answers as damaged, and gives way to the next copy of the blob.
+//! A file without a valid trailer was damaged later. It is kept and reported as damaged until the next copy of the blob
+//! replaces it.
 //!
-//! Checksums in a second file were tried and dropped: they cost a sync, a rename and an inode more, and a crash or a reader could
-//! come between the two files.
+//! A separate checksum file would cost another sync, rename and inode, and a crash or a reader could see the two files
+//! out of step.
 //!
 //! All calls here block: run them where blocking is allowed.
 
@@ -70,10 +72,9 @@ pub(super) use self::trailer::CopyRecord;
 pub(super) use self::write_errors::HANGS;
 pub(super) use self::writer::{NewCopy, Writer};
 
-/// What is kept free, so that the file system stays usable: one percent, but no more than this.
+/// One percent of the file system, up to this size, is left free so that it stays usable.
 const MAX_RESERVE_BYTES: u64 = 1024 * 1024 * 1024;
 
-/// Why the store did not do what it was asked.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum StoreError {
     #[error("there is no such copy")]
@@ -84,7 +85,7 @@ pub(super) enum StoreError {
     Conflict(CopyId),
     #[error("the disk is full")]
     Full,
-    /// It takes no writes; what is on it may be read.
+    /// The disk refuses writes, but may still be readable.
     #[error("the disk does not accept writes: {0}")]
     Refused(Arc<str>),
     #[error("{doing}: {error}")]
@@ -96,7 +97,7 @@ pub(super) enum StoreError {
 }
 
 impl StoreError {
-    /// The same error for another one that it hit.
+    /// Copies the error for another operation that it affects.
     fn again(&self) -> Self {
         match self {
             Self::Full => Self::Full,
@@ -117,49 +118,48 @@ impl StoreError {
 pub(super) struct Usage {
     pub(super) capacity: u64,
     pub(super) free: u64,
-    /// Grows to the true value while [`Store::count`] runs.
+    /// Grows to the true value while [`BlobStore::count`] runs.
     pub(super) used: u64,
     pub(super) blobs: u64,
 }
 
-/// The first byte of a blob's id picks one of these.
+/// The state of one shard. The first byte of a blob id selects the shard.
 #[derive(Debug, Default)]
 struct Shard {
-    /// Whether the names of its directories are known to be synced.
+    /// Whether the names of the shard's directories are known to be synced.
     durable: bool,
     /// Whether the blobs of a leaf directory are in the totals.
     counted: [bool; MAX_LEAVES],
-    /// Whether some of them were small enough for a pack then, or may be in one already.
+    /// Whether the count found blobs in a leaf directory that fit in a pack, or may be packed already.
     has_small: [bool; MAX_LEAVES],
 }
 
-/// A store. See the module's description.
+/// The blobs of one disk. See the module documentation.
 pub(super) struct Store {
     layout: Layout,
     old: OldLeaves,
     packs: Packs,
-    /// Copies up to this size are packed; none where it is 0.
+    /// Copies up to this size are packed; 0 disables packing.
     pack_below: u64,
-    /// Whoever changes what is here of a blob holds its shard's lock, and a deletion while it syncs the directory too.
-    /// Reads take none.
+    /// Every change to a blob holds its shard's lock, a deletion also during the directory sync. Reads take no lock.
     shards: Vec<Mutex<Shard>>,
     clock: SharedClock,
     /// The operator's limit on the bytes of all blobs.
     limit: Option<u64>,
-    /// Of blobs that have files of their own.
+    /// The total bytes of unpacked blobs.
     used: AtomicU64,
-    /// The same as far as it was known at the start, until all are counted. All there is where it was not.
+    /// The value of `used` saved by the last run, or `u64::MAX` if unknown. Reset to 0 after the count.
     used_before: AtomicU64,
     blobs: AtomicU64,
-    /// Bytes written to `tmp/`, and the next ones.
+    /// Bytes reserved by writes in flight.
     in_flight: AtomicU64,
-    /// Bytes that were read for others, who have not taken them yet.
+    /// Bytes read from disk that their readers have not consumed yet.
     unread: AtomicU64,
     reads: direct::Reads,
-    /// Copies that went from files of their own into packs, counted while they are in both.
+    /// The number of copies migrated into packs. Incremented while the copy is in both places.
     repacked: AtomicU64,
     damaged: AtomicU64,
-    /// What is to be told of the damage that was met.
+    /// Damage that waits to be reported.
     damage: DamageQueue,
     refusals: Refusals,
     leftovers: Leftovers,
@@ -171,17 +171,16 @@ impl fmt::Debug for Store {
     }
 }
 
-/// What goes where.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Room {
-    /// The operator's, on the bytes of all blobs.
+    /// The operator's limit on the bytes of all blobs.
     pub(super) capacity: Option<u64>,
-    /// Copies up to this size are packed; none where it is 0.
+    /// Copies up to this size are packed; 0 disables packing.
     pub(super) pack_below: u64,
 }
 
 impl Store {
-    /// Sees to it that a server has the room to start on a disk that others have filled.
+    /// Frees enough space to start on a disk that other programs have filled.
     ///
     /// # Errors
     /// When the file system cannot be measured.
@@ -189,7 +188,7 @@ impl Store {
         Packs::room_to_start(&Layout::new(root).packs)
     }
 
-    /// Opens or makes the store below `root`, and clears what a crash left.
+    /// Opens or creates the store below `root`, and removes the temporary files of a crash.
     ///
     /// # Errors
     /// When the directories cannot be made or read, or one that held copies is missing.
@@ -211,7 +210,7 @@ impl Store {
         }
         layout.fence.names(root)?.sync()?;
         let packs = Packs::open(&layout.packs, clock.random(), &layout.fence)?;
-        // At every start, because a process that was killed may have created their subfolders without a sync.
+        // Sync at every start, because a killed process may have created subfolders without a sync.
         layout.fence.names(&layout.packs)?.sync()?;
         layout.fence.names(&layout.blobs)?.sync()?;
         layout.mark_used_folders()?;
@@ -267,7 +266,7 @@ impl Store {
             self.is_read_only();
         }
         let (used, blobs) = self.totals();
-        // A server that was full stays so while it is counted.
+        // A server that was full stays full until its blobs are counted.
         let at_least = self.packs.totals().0.saturating_add(self.used_before.load(Ordering::Relaxed));
         let reserve = (space.total / 100).min(MAX_RESERVE_BYTES);
         let capacity = self.limit.map_or(space.total, |limit| limit.min(space.total));
@@ -284,7 +283,7 @@ impl Store {
         (used + self.used.load(Ordering::Relaxed), blobs + self.blobs.load(Ordering::Relaxed))
     }
 
-    /// What the index of copies has in hand; nothing while it is opened or made anew.
+    /// The index's pending flush and compaction work; `None` while it is being opened or rebuilt.
     pub(super) fn backlog(&self) -> Option<Backlog> {
         self.packs.backlog()
     }
@@ -294,7 +293,7 @@ impl Store {
         self.packs.sync_seconds.clone()
     }
 
-    /// Gives the disk back what deleted small copies took. Whether there may be more of it.
+    /// Reclaims the space of deleted packed copies. Returns whether more work may be left.
     ///
     /// # Errors
     /// `Full`, `Refused` or `Io`.
@@ -308,7 +307,7 @@ impl Store {
             return Ok(false);
         }
         let space = disk::space(&self.layout.packs)?;
-        // Not as a write that somebody waits for: it takes its time.
+        // Not tracked by hang detection, because compaction may take long.
         let more = self.packs.clear_up(&space, lock, damaged)?;
         if was_unknown {
             self.probe();
@@ -316,8 +315,7 @@ impl Store {
         Ok(more)
     }
 
-    /// The copies with files of their own that a power cut may have taken something of, after which the server was admitted at
-    /// `first_ms`, for the first time.
+    /// The unpacked copies that a power cut may have damaged. `first_ms` is the time of the first admission after it.
     ///
     /// # Errors
     /// `Io`, or `Unready`.
@@ -325,17 +323,17 @@ impl Store {
         self.packs.files_stored_lately(first_ms)
     }
 
-    /// The first file with small copies of which the same is to be said, if there was a power cut before this process.
+    /// The first pack segment that a power cut before this start may have damaged.
     pub(super) const fn packed_lately(&self) -> u32 {
         self.packs.changed_lately()
     }
 
-    /// How often damage could not be told of, or it was lost which copies are here.
+    /// How often a damage report was dropped or index data was lost.
     pub(super) fn misses(&self) -> u64 {
         self.packs.losses() + self.damage.missed()
     }
 
-    /// The newest file with small copies.
+    /// The number of the newest pack segment.
     ///
     /// # Errors
     /// `Unready`.
@@ -343,7 +341,8 @@ impl Store {
         self.packs.newest()
     }
 
-    /// Reads the small copies in the next file behind `after`, and tells of damaged ones. Nothing where there is none up to `last`.
+    /// Verifies the first segment after `after`, and reports damaged copies. `None` if there is no such segment up to
+    /// `last`.
     ///
     /// # Errors
     /// `Io`, or `Unready`.
@@ -351,13 +350,13 @@ impl Store {
         self.packs.sweep(after, last, |copy| _ = self.damage(copy.blob_id, Some(copy.copy_id), String::new()))
     }
 
-    /// Lets go of what is open, for who opens the store next. Small copies are not to be had after that.
+    /// Closes the index, so that the store can be opened again. Packed copies are unavailable afterwards.
     pub(super) fn close(&self) {
         let is_counted = self.used_before.load(Ordering::Relaxed) == 0;
         self.packs.close(is_counted.then(|| self.used.load(Ordering::Relaxed)));
     }
 
-    /// A small copy to be read.
+    /// Opens a packed copy for reading, and records any damage.
     fn find_packed(&self, blob_id: BlobId) -> Result<Option<Packed>, StoreError> {
         match self.packs.find(blob_id) {
             Err(StoreError::Damaged { what, .. }) => {
@@ -368,7 +367,7 @@ impl Store {
         }
     }
 
-    /// Does what this server cannot go on without, if need be with the room that is kept for deletions.
+    /// Runs essential work. If it fails, releases the space reserved for deletions and retries once.
     pub(super) fn insisting<T, E>(&self, mut work: impl FnMut() -> Result<T, E>) -> Result<T, E> {
         work().or_else(|error| if self.packs.give_room().is_ok_and(|had| had) { work() } else { Err(error) })
     }
@@ -378,13 +377,13 @@ impl Store {
         self.packs.damaged_segments()
     }
 
-    /// How often a damaged copy was met since the start.
+    /// How often a damaged copy was detected since the start.
     pub(super) fn damaged(&self) -> u64 {
         self.damaged.load(Ordering::Relaxed)
     }
 
-    /// The size of the blob in a file, which may be damaged; `None` if it is gone. The index is asked first, as the count does, so
-    /// that a file that was cut since takes from the totals what it has added to them.
+    /// The size of an unpacked, possibly damaged blob; `None` if it is gone. Like the count, this prefers the index, so
+    /// that a file truncated since then is subtracted from the totals at its counted size.
     fn data_bytes(&self, blob_id: BlobId) -> Option<u64> {
         let row = self.packs.files(&(blob_id.0..=blob_id.0)).ok().and_then(|mut rows| rows.pop()).map(|(_, row)| row);
         match (fs::metadata(self.layout.data(blob_id)), row) {
@@ -402,7 +401,7 @@ impl Store {
     }
 
     fn shard(&self, shard: u8) -> MutexGuard<'_, Shard> {
-        // The flags stay true to the disk even where their holder panicked: each is set after the fact.
+        // The flags match the disk even after a panic, because each is set after the change that it records.
         self.shards[usize::from(shard)].lock()
     }
 
@@ -429,7 +428,7 @@ impl Store {
         }
     }
 
-    /// `copy_id` where the record could be read.
+    /// Converts a trailer error. `copy_id` is set if the record was readable.
     fn trailer_failed(&self, blob_id: BlobId, copy_id: Option<CopyId>, error: TrailerError) -> StoreError {
         match error {
             TrailerError::Damaged(what) => self.damage(blob_id, copy_id, what.to_owned()),
@@ -442,14 +441,14 @@ impl Store {
         }
     }
 
-    /// Counts damage as it is met, and has it reported. `copy_id` is not known where the record itself is damaged.
+    /// Counts damage and queues it for reporting. `copy_id` is `None` if the record itself is damaged.
     fn damage(&self, blob_id: BlobId, copy_id: Option<CopyId>, what: String) -> StoreError {
         self.damaged.fetch_add(1, Ordering::Relaxed);
         self.damage.push(Damage { blob_id, copy_id });
         StoreError::Damaged { blob_id, what }
     }
 
-    /// What is packed, or else what has files of its own; the latter also where nobody can tell what is packed.
+    /// Looks in the packs, then in the blob files. The files are also tried if the pack index is unavailable.
     fn found<T>(
         &self,
         packed: impl Fn() -> Result<Option<T>, StoreError>,
@@ -463,7 +462,7 @@ impl Store {
             Err(error) => error,
         };
         match in_files() {
-            // It may have been packed between the two looks.
+            // The copy may have been packed between the two lookups.
             Err(StoreError::Missing) if self.repacked.load(Ordering::SeqCst) != repacked => packed()?.ok_or(otherwise),
             Err(StoreError::Missing) => Err(otherwise),
             found => found,

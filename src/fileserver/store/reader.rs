@@ -1,4 +1,4 @@
-//! Reading a copy, with every chunk checked before a byte of it leaves.
+//! Reads a copy, verifying each chunk before returning any of it.
 
 use std::io::ErrorKind;
 use std::ops::Range;
@@ -15,12 +15,12 @@ use ringmaster_platform::fs::File;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, Sha256};
 
-/// What one turn reads at the most: large enough that handing it over costs nothing beside it.
+/// The maximum size of one read: large enough that the handover between threads is negligible.
 fn block_bytes() -> u64 {
     CHUNK_BYTES * tuned("read block chunks", 16, 1..=2)
 }
 
-/// While this many bytes wait for their readers, each turn reads one chunk. A reader that stalls holds its bytes until its
+/// While this many bytes wait for their readers, reads shrink to one chunk. A stalled reader holds its bytes until its
 /// connection ends.
 fn much() -> u64 {
     tuned("unread bytes", 24 * 1024 * 1024, 1..=1_048_576)
@@ -34,15 +34,14 @@ pub(crate) struct Reader {
     from: Source,
     position: u64,
     end: u64,
-    /// The most that the next turn reads.
+    /// The maximum size of the next read.
     block: u64,
     turns: u64,
-    /// Whether the bytes are to come from the disk itself, see [`Reader::past_cache`].
+    /// See [`CopyReader::bypass_cache`].
     from_disk: bool,
     for_repair: bool,
 }
 
-/// Where the bytes are.
 #[derive(Debug)]
 enum Source {
     Pack(Box<Packed>),
@@ -56,7 +55,7 @@ pub(super) struct CopyFile {
     pub(super) trailer: Trailer,
 }
 
-/// Checked bytes, and why no more follow where that is so.
+/// Verified data, and the error that ended the read, if any.
 #[derive(Debug)]
 pub(crate) struct Block {
     pub(crate) bytes: Bytes,
@@ -64,7 +63,7 @@ pub(crate) struct Block {
 }
 
 impl Store {
-    /// Opens a copy. The caller picks the part to read with [`Reader::select`].
+    /// Opens a copy. The caller selects a range with [`CopyReader::select`].
     ///
     /// # Errors
     /// `Missing`, `Damaged` or `Io`.
@@ -90,7 +89,7 @@ impl Store {
         reader.select(&(offset..(offset + 1).next_multiple_of(CHUNK_BYTES))).all()
     }
 
-    /// As [`Self::read`], without a look at the packs.
+    /// As [`Self::read`], ignoring the packs.
     pub(super) fn read_file(self: &Arc<Self>, blob_id: BlobId) -> Result<Reader, StoreError> {
         let file = self.open_file(blob_id)?;
         Ok(self.reader(file.trailer.record, Source::File(Box::new(file))))
@@ -128,7 +127,7 @@ impl Reader {
         self
     }
 
-    /// Reads what the disk holds and not what the kernel remembers of it, and leaves nothing in its memory.
+    /// Reads from the disk instead of the page cache, and leaves a large copy uncached.
     #[must_use]
     pub(crate) fn past_cache(mut self) -> Self {
         self.from_disk = true;
@@ -149,19 +148,19 @@ impl Reader {
         self.position >= self.end
     }
 
-    /// Whether the next bytes are to be read before somebody asks for them: not for who has not shown yet that he reads on.
+    /// Whether to prefetch the next block: only after two blocks, and while few bytes are unconsumed.
     pub(crate) fn reads_ahead(&self) -> bool {
         self.turns > 1 && !self.store.has_much_unread()
     }
 
-    /// The next bytes. After a failure there is no use in asking again.
+    /// Reads the next block. Do not call it again after a failure.
     pub(crate) fn next_block(&mut self) -> Block {
         if self.is_done() {
             return Block { bytes: Bytes::new(), failure: None };
         }
         let block = if self.store.has_much_unread() { CHUNK_BYTES } else { self.block };
         self.turns += 1;
-        // The whole of a small copy; of a large one the chunks that the next bytes are in.
+        // A packed copy is read entirely, and a large copy in whole chunks.
         let Range { start, end: stop } = match &self.from {
             Source::Pack(_) => 0..self.record.size,
             Source::File(_) => {
@@ -193,7 +192,7 @@ impl Reader {
         Block { bytes, failure: failure.map(|failure| self.failed(failure)) }
     }
 
-    /// All bytes that are left, of something small.
+    /// Reads all remaining data into memory. Use it only for small ranges.
     ///
     /// # Errors
     /// `Damaged` or `Io`.
@@ -215,7 +214,7 @@ impl Reader {
     }
 }
 
-/// Bytes that were read and not taken yet.
+/// Data that counts towards the store's `unread` total until it is dropped.
 struct Unread {
     store: Arc<Store>,
     reserved: u64,
@@ -229,7 +228,7 @@ impl Unread {
         Self { store: Arc::clone(store), reserved, bytes: Bytes::new() }
     }
 
-    /// The same bytes, which count until the last part of them is dropped.
+    /// Wraps `bytes`, so that they are counted until their last slice is dropped.
     fn holding(mut self, bytes: Bytes) -> Bytes {
         self.bytes = bytes;
         Bytes::from_owner(self)
@@ -248,7 +247,6 @@ impl Drop for Unread {
     }
 }
 
-/// Why bytes are not served.
 enum Failure {
     Damage(String),
     Trailer(TrailerError),
@@ -261,7 +259,7 @@ impl CopyFile {
         self.data.read_exact_at(&mut bytes, 0).is_ok() && self.verify(0, &bytes).is_ok()
     }
 
-    /// The bytes of whole chunks; or those before the first bad one, and what is wrong with it.
+    /// Reads and verifies whole chunks. An error includes the data before the first bad chunk.
     fn read(
         &mut self,
         store: &Store,
@@ -287,7 +285,7 @@ impl CopyFile {
         }
     }
 
-    /// Fails with how many bytes are before the first chunk that is not what was written.
+    /// An error includes the number of bytes before the first bad chunk.
     fn verify(&mut self, start: u64, buffer: &[u8]) -> Result<(), (usize, Failure)> {
         for (number, chunk) in buffer.chunks(CHUNK_BYTES as usize).enumerate() {
             let at = number * CHUNK_BYTES as usize;

@@ -1,4 +1,4 @@
-//! What a start does: it clears what a crash left, then counts what is there.
+//! Startup work: removes the temporary files of a crash, then counts the stored blobs.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -32,7 +32,7 @@ impl Store {
         self.packs.finish_recovery()
     }
 
-    /// As [`Self::count_all`]. Where that fails the totals are too low until it is called again, and count all the same.
+    /// As [`Self::count_all`]. After a failure the totals are still used, but are too low until the next call.
     ///
     /// # Errors
     /// `Io`.
@@ -44,8 +44,8 @@ impl Store {
         counted
     }
 
-    /// Adds what was there at the start to the totals, directory by directory, while the store is at work: ten million
-    /// blobs take minutes, and a server that stays away for minutes is taken for dead. Ends early once `stop` says so.
+    /// Adds the existing blobs to the totals, one directory at a time, until `stop` returns true. The store serves
+    /// meanwhile: ten million blobs take minutes, and a server absent for that long is considered dead.
     ///
     /// # Errors
     /// `Io`.
@@ -56,7 +56,7 @@ impl Store {
             let is_absent = || matches!(disk::exists(&self.layout.shard(shard_number)), Ok(false));
             if is_absent() {
                 let mut shard = self.shard(shard_number);
-                // Looked at again under the lock: a commit may have made it meanwhile.
+                // Check again under the lock, because a commit may have created the shard meanwhile.
                 if is_absent() {
                     shard.counted = [true; MAX_LEAVES];
                     leaves().for_each(|leaf| self.old.note((shard_number, leaf), &[]));
@@ -78,7 +78,7 @@ impl Store {
             return Ok(());
         }
         let dir = self.layout.leaf(shard_number, leaf_number);
-        // Where that cannot be told now, each file is asked.
+        // If the index is unavailable, the sizes come from the files.
         let known = self.packs.files(&ids_of(shard_number, leaf_number)).unwrap_or_default();
         let known: BTreeMap<_, _> = known.into_iter().collect();
         let (mut used, mut blobs) = (0, 0);
@@ -105,7 +105,7 @@ impl Store {
     }
 }
 
-/// The files of a directory; none where it is not there.
+/// The entries of a directory; empty if it does not exist.
 pub(super) fn files_of(dir: &Path) -> Result<Vec<DirEntry>, StoreError> {
     match fs::read_dir(dir) {
         Ok(entries) => entries.collect::<Result<_, _>>().map_err(disk::failed("cannot list", dir)),

@@ -1,7 +1,7 @@
-//! What the store holds, as sums that the directory compares with its records.
+//! Checksums over ranges of stored copies, which the directory compares with its records.
 //!
-//! To tell which copy lies in a file, it has to be opened: with ten million, that is more than a disk does
-//! between two inventories. So the index of small copies knows that of large ones, too.
+//! Identifying the copy in a file requires opening it, and a disk cannot open ten million files between two
+//! inventories. So the pack index also stores the ids of large copies.
 
 use std::collections::BTreeMap;
 
@@ -14,24 +14,24 @@ use ringmaster_platform::fs::File;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopySum};
 
-/// Directories are taken together until they hold as many copies.
+/// Directories are added to a range until it holds this many copies.
 fn copies_per_part() -> u64 {
     tuned("inventory part copies", 1_000, 1..=64)
 }
 
-/// A part of what is held: the blobs behind the part before up to and including `through`.
+/// The checksum of the blobs after the previous range, up to and including `through`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stretch {
-    /// Nothing where it is the last part.
+    /// `None` for the last range.
     pub(crate) through: Option<BlobId>,
-    /// The directory where the next part begins; nothing where this is the last.
+    /// The directory at which the next range begins; `None` for the last range.
     pub(crate) next: Option<u16>,
-    /// Nothing where it cannot be told, since some record is damaged.
+    /// `None` if a record in the range is damaged.
     pub(crate) sum: Option<CopySum>,
 }
 
 impl Store {
-    /// Adds up what is held in the directories from `first` on, until there are about a thousand copies.
+    /// Sums the copies in the directories from `first` on, up to about a thousand copies.
     ///
     /// # Errors
     /// `Io`.
@@ -42,7 +42,7 @@ impl Store {
         }
         let mut sum = Some(CopySum::default());
         let (mut left, mut next, mut through) = (layout::positions().skip(usize::from(first)).peekable(), first, None);
-        // No more than one directory is listed for the sake of one damaged copy.
+        // End the range at a damaged copy, so that it causes no further directory to be listed.
         while let Some(at) = left.next_if(|_| sum.is_some_and(|sum| sum.copies < copies_per_part())) {
             let (ids, found) = (layout::ids_of(at.0, at.1), self.sum_of_files(at)?);
             let mut packed = CopySum::default();
@@ -56,7 +56,7 @@ impl Store {
         Ok(Stretch { through, next, sum })
     }
 
-    /// The names are listed, since files vanish without a word; only what is not known by its file yet is looked into.
+    /// Lists the directory to detect lost files, but opens only files without a matching index row.
     fn sum_of_files(&self, at: (u8, u8)) -> Result<Option<CopySum>, StoreError> {
         let mut known: BTreeMap<BlobId, FileRow> = self.packs.files(&layout::ids_of(at.0, at.1))?.into_iter().collect();
         let (mut sum, mut news, mut is_sound) = (CopySum::default(), Vec::new(), true);
@@ -86,7 +86,7 @@ impl Store {
     }
 }
 
-/// What is to be kept of a copy; nothing where the disk does not say which file it is.
+/// The index row for a copy; `None` if the file's inode cannot be read.
 pub(super) fn file_row(data: &File, record: &CopyRecord) -> Option<FileRow> {
     let inode = data.metadata().ok()?.ino();
     let CopyRecord { copy_id, size, stored_at_wall_ms, .. } = *record;
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
     use ringmaster_types::CopyId;
 
-    /// The copies that the sums of all parts stand for, as they follow from the listing.
+    /// Checks the sum of every range against the listing. Returns the number of ranges.
     fn expect_sums(store: &Store) -> usize {
         let (mut first, mut after, mut parts) = (Some(0), None, 0);
         while let Some(from) = first {
@@ -120,7 +120,7 @@ mod tests {
 
     #[test]
     fn sums_follow_what_comes_and_goes_and_what_vanishes() {
-        // Odd ones are packed, even ones have files of their own.
+        // Odd blobs are packed; even blobs have their own files.
         let (_dir, store) = packing(1);
         let id = |number: u128| BlobId(number.wrapping_mul(0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835));
         let bytes = |number: u128| if number.is_multiple_of(2) { &b"in files"[..] } else { b"x" };
@@ -134,10 +134,10 @@ mod tests {
         }
         put(&store, id(2), CopyId(77), bytes(2)).expect("stored");
         expect_sums(&store);
-        // Nobody says so where a file vanishes.
+        // A file disappears without the store's knowledge.
         fs::remove_file(store.layout.data(id(40))).expect("removed");
         expect_sums(&store);
-        // And where a file without a record has taken the place of a copy, its part is to be listed.
+        // If a file without a record replaces a copy, its range must be listed.
         let other = store.layout.tmp.join("other");
         fs::write(&other, bytes(38)).expect("written");
         fs::rename(other, store.layout.data(id(38))).expect("renamed");
@@ -159,7 +159,7 @@ mod tests {
         }
         put(&store, BlobId(1 << 99), CopyId(7), b"x").expect("stored");
         let sum = store.sum(0).expect("added up");
-        // Not closed in good order.
+        // Simulate an unclean shutdown.
         drop(store);
         for blob_id in &ids {
             fs::write(super::super::Layout::new(dir.path()).data(*blob_id), b"").expect("written");
@@ -167,7 +167,7 @@ mod tests {
         let store = open_packing(dir.path(), 1);
         assert_eq!(store.sum(0).expect("added up"), sum);
 
-        // Nor to tell what is new.
+        // Finding the recent copies opens no file either.
         assert_eq!(store.stored_lately(store.clock.agreed_ms()).expect("looked up").len(), ids.len());
     }
 }

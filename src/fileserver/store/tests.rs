@@ -15,7 +15,7 @@ const CHUNK: usize = trailer::CHUNK_BYTES as usize;
 const BLOB: BlobId = BlobId(0xabcd_0000_0000_0000_0000_0000_0000_0001);
 const COPY: CopyId = CopyId(7);
 
-/// With files for each copy, and with packs for all that may ever be in one.
+/// Values of `pack_below`: one packs nothing, and the other packs every copy that can be packed.
 const BOTH: [u64; 2] = [0, 1 << 20];
 
 pub(super) fn open_packing(dir: &Path, pack_below: u64) -> Arc<Store> {
@@ -71,14 +71,14 @@ pub(super) fn resize(path: &Path, length: u64) {
     fs::File::options().write(true).open(path).expect("opens").set_len(length).expect("resized");
 }
 
-/// A place in the file of a blob of `size` bytes.
+/// An offset in the data or the trailer of the file of a blob of `size` bytes.
 fn byte_of(size: usize, in_trailer: bool, at: prop::sample::Index) -> usize {
     if in_trailer { size + at.index(trailer::length_for(size as u64) as usize) } else { at.index(size) }
 }
 
 #[test]
 fn blobs_of_all_sizes_come_back() {
-    // The last one has some in packs and some in files.
+    // The last threshold puts some copies in packs and some in files.
     [0, 1 << 20, CHUNK as u64].into_iter().for_each(come_back);
 }
 
@@ -214,7 +214,7 @@ fn one_copy(pack_below: u64) {
 
 #[test]
 fn each_copy_of_a_batch_has_its_own_outcome() {
-    // The last one has some in packs and some in files.
+    // The last threshold puts some copies in packs and some in files.
     for pack_below in [0, 1 << 20, CHUNK as u64] {
         let (_dir, store) = packing(pack_below);
         put(&store, BlobId(3), CopyId(9), b"another").expect("stored");
@@ -238,7 +238,7 @@ fn each_copy_of_a_batch_has_its_own_outcome() {
     }
 }
 
-/// Batches whose copies fall among the same locks, in any order, and single copies between them.
+/// The batches need the same locks in different orders, and single puts run between them.
 #[test]
 fn batches_do_not_wait_for_one_another_in_a_circle() {
     let (_dir, store) = packing(1 << 20);
@@ -277,7 +277,7 @@ fn a_dropped_writer_leaves_nothing() {
 #[test]
 fn a_crash_leaves_nothing_or_the_whole() {
     let states = [
-        // what, in place, bytes that the file in tmp lacks
+        // Description, whether a copy is in place, and the bytes that the file in `tmp` lacks.
         ("among the bytes", false, 1000),
         ("in the trailer", false, 50),
         ("before the rename", false, 0),

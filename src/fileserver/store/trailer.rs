@@ -27,23 +27,23 @@ const PAGE_BYTES: u64 = (PAGE_CHUNKS as u64 + 1) * 4;
 const MAGIC: [u8; 4] = *b"RMsc";
 const VERSION: u32 = 1;
 
-/// What a copy is.
+/// The metadata of a stored copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CopyRecord {
     pub(crate) blob_id: BlobId,
     pub(crate) copy_id: CopyId,
     pub(crate) size: u64,
     pub(crate) sha256: Sha256,
-    /// By this machine's wall clock.
+    /// Unix time in milliseconds, by the cluster's agreed time.
     pub(crate) stored_at_wall_ms: u64,
 }
 
 /// Why a trailer cannot be used.
 #[derive(Debug)]
 pub(super) enum TrailerError {
-    /// Its bytes are not what was written.
+    /// The trailer is corrupt.
     Damaged(&'static str),
-    /// A newer release wrote it. Never to be taken for damage: the copy is good.
+    /// A newer release wrote the trailer. This must never be treated as damage.
     Newer(u32),
     Io(std::io::Error),
 }
@@ -78,7 +78,7 @@ fn decode_record(bytes: &[u8; RECORD_BYTES], blob_id: BlobId) -> Result<CopyReco
     }
     let version = u32::from_be_bytes(take(&mut rest));
     let chunk_bytes = u32::from_be_bytes(take(&mut rest));
-    // Before the version, because a file that was cut may end in a record that a user has stored.
+    // Check the id before the version, because a truncated file may end in user data that looks like a record.
     if BlobId(u128::from_be_bytes(take(&mut rest))) != blob_id {
         return Err(TrailerError::Damaged("its record belongs to another blob"));
     }
@@ -165,14 +165,14 @@ impl Trailer {
         Ok(Self::at(file, record.size, record))
     }
 
-    /// With pages that begin at `start`.
+    /// A trailer whose pages begin at offset `start`.
     pub(super) const fn at(file: Arc<File>, start: u64, record: CopyRecord) -> Self {
         Self { file, start, record, page: None }
     }
 
-    /// Has the checksums come from the disk itself, see [`File::forget_cached`].
+    /// Evicts the checksums from the page cache; see [`File::forget_cached`].
     pub(super) fn forget_cached(&self) {
-        // From the start of a chunk to the end of the file, because the kernel forgets only whole pages of memory.
+        // Start at a chunk boundary, because the kernel evicts only whole pages.
         self.file.forget_cached(self.start - self.start % CHUNK_BYTES, 0);
     }
 
@@ -190,7 +190,7 @@ impl Trailer {
             .ok_or(TrailerError::Damaged("it has too few checksums"))
     }
 
-    /// A page as it is on the disk, checked.
+    /// Reads and verifies one encoded page.
     pub(super) fn read_page(&self, page: u64) -> Result<Vec<u8>, TrailerError> {
         let before = page * PAGE_CHUNKS as u64;
         let chunks = chunks_of(self.record.size).saturating_sub(before).min(PAGE_CHUNKS as u64) as usize;
@@ -230,7 +230,7 @@ mod tests {
         let empty = || fs::private().read(true).create(true).truncate(true).open(&path).expect("a file");
         let valid = encode(&record, &[1, 2, 3]);
         try_bytes(&[&valid], |bytes| {
-            // The checksum of the record is right, so that more than that is tried.
+            // Fix the record's checksum, so that the later checks are exercised too.
             let mut bytes = bytes.to_vec();
             if let Some(end) = bytes.last_chunk_mut::<RECORD_BYTES>() {
                 let crc = crc32c::crc32c(&end[..RECORD_BYTES - 4]);

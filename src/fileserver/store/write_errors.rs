@@ -1,12 +1,11 @@
-//! Whether the disk takes writes.
+//! Tracks whether the disk accepts writes.
 //!
-//! A disk may refuse every write while all that is on it can be read: it was mounted read-only after an error, it hangs,
-//! somebody took a right away. Its server lives and serves reads, and would fail each upload that is sent to it. So the
-//! first write that the disk refuses, or holds up for too long, is remembered with its reason; new copies are refused at
-//! once from then on, the directory is told, and the disk is tried again with a small write, at longer and longer
-//! intervals. Trying at longer intervals is also for a disk that takes the small write and refuses the next copy.
+//! A disk may be readable but not writable: it was remounted read-only, it hangs, or a permission was revoked. Its
+//! server would then fail every upload. So the first write that fails or hangs is recorded with its reason. New copies
+//! are then refused at once, the directory is notified, and the disk is probed with a small write at growing intervals.
+//! The backoff also covers a disk that accepts the probe but fails the next copy.
 //!
-//! A disk that is full is none that refuses: that has an answer of its own, and ends by itself.
+//! A full disk is not tracked here: that condition has its own error, and clears by itself.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Write};
@@ -22,19 +21,18 @@ use crate::hooks::{RarePath, tuned_delay};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{self, File};
 
-/// A disk that refuses is tried again after this time, and twice as long each time that it refuses again.
+/// The delay before the first probe after a failure. It doubles with each further failure.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
-/// A disk that has taken everything for so long has recovered: the next refusal waits for `FIRST_WAIT` again.
+/// After this long without a failure, the probe delay is reset to `FIRST_WAIT`.
 const STEADY: Duration = Duration::from_secs(600);
-/// A write that takes so long is one that the disk does not take, and a disk that says nothing for so long gives nothing. No
-/// sender waits longer for its receipt.
+/// A write or measurement that takes this long counts as hung. No sender waits longer for its receipt.
 pub(crate) const HANGS: Duration = Duration::from_secs(10);
-/// More is free than any file system keeps for itself: one that says that it is full all the same is not to be believed,
-/// or it is the quota of a user.
+/// More than any file system reserves for itself. A "disk full" error with this much free space indicates a fault or a
+/// user quota.
 const CERTAINLY_FREE: u64 = 16 * 1024 * 1024;
 pub(super) const PROBE: &str = "probe";
 
-/// A disk is also tried while nobody writes, so that it is known before somebody does.
+/// An idle disk is probed too, so that a failure is found before the next upload.
 fn idle() -> Duration {
     tuned_delay("idle disk probe period", 15_000, 5_000..=30_000)
 }
@@ -43,10 +41,10 @@ fn longest_wait() -> Duration {
     tuned_delay("longest disk probe wait", 120_000, 2_000..=8_000)
 }
 
-/// Why the disk takes no writes, in words for people that name no path. Nothing where it takes them.
+/// A readable reason, without paths, why the disk refuses writes; `None` while it accepts them.
 pub(crate) type Refusal = Option<Arc<str>>;
 
-/// What the last writes showed. Times are by the monotonic clock.
+/// The disk's writability, as recent writes show it. Times use the monotonic clock.
 #[derive(Debug)]
 pub(super) struct Refusals {
     clock: SharedClock,
@@ -57,15 +55,15 @@ pub(super) struct Refusals {
 #[derive(Debug)]
 struct State {
     wait: Duration,
-    /// When the disk is to be tried next.
+    /// When the next probe is due.
     due: Duration,
     refused_at: Option<Duration>,
-    /// Writes under way, by when they began.
+    /// Writes in flight, ordered by start time.
     running: BTreeMap<(Duration, u64), ()>,
     last_number: u64,
 }
 
-/// Stands for a write that is under way.
+/// Registers a write as in flight until dropped.
 struct Running<'a>(&'a Refusals, (Duration, u64));
 
 impl Drop for Running<'_> {
@@ -82,7 +80,6 @@ impl Refusals {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Each change is one step.
         self.state.lock()
     }
 
@@ -99,7 +96,7 @@ impl Refusals {
         let now = self.clock.monotonic();
         let mut state = self.state();
         let again = state.refused_at.is_some_and(|at| now.saturating_sub(at) < STEADY);
-        // Writes that were under way together fail together, and count once.
+        // Concurrent writes fail together, and count once.
         if !again || now >= state.due {
             state.wait = if again { (state.wait * 2).min(longest_wait()) } else { FIRST_WAIT };
             state.due = now + state.wait;
@@ -143,12 +140,12 @@ impl Store {
         self.refusals.told.borrow().clone()
     }
 
-    /// Tells of each change.
+    /// Subscribes to changes of the refusal reason.
     pub(crate) fn watch_refusal(&self) -> watch::Receiver<Refusal> {
         self.refusals.told.subscribe()
     }
 
-    /// Runs something that writes, and remembers what it shows of the disk.
+    /// Runs a write with hang detection, and records its result.
     pub(super) fn writing<T>(&self, write: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
         let running = self.refusals.begin();
         let result = write();
@@ -156,7 +153,7 @@ impl Store {
         self.learn(result)
     }
 
-    /// Remembers what the outcome of a write shows of the disk.
+    /// Marks the disk as unwritable if `result` is a disk fault.
     pub(super) fn learn<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
         match result {
             Err(StoreError::Io { doing, error }) if is_disks(&error) => {
@@ -168,7 +165,7 @@ impl Store {
         }
     }
 
-    /// As [`Self::writing`], for a new copy: while the disk refuses, it is not even tried.
+    /// As [`Self::track_write`], but fails at once while the disk refuses writes.
     pub(super) fn writing_anew<T>(&self, write: impl FnOnce() -> Result<T, StoreError>) -> Result<T, StoreError> {
         match self.refusal() {
             Some(why) => Err(StoreError::Refused(why)),
@@ -176,7 +173,7 @@ impl Store {
         }
     }
 
-    /// Whether a write has been under way for too long; then the disk is one that refuses.
+    /// Marks the disk as unwritable if a write has been in flight for too long.
     pub(crate) fn notice_a_hang(&self) {
         self.notice_a_hang_at(self.refusals.clock.monotonic());
     }
@@ -193,15 +190,15 @@ impl Store {
         self.refusals.clock.monotonic() >= self.refusals.state().due
     }
 
-    /// The file system is mounted so that it takes none.
+    /// Records that the file system is mounted read-only.
     pub(super) fn is_read_only(&self) {
         self.refusals.refuse(&io::Error::from(Errno::ROFS).to_string());
     }
 
-    /// Tries whether the disk takes a small write, in both places where a copy has to go. Blocks for as long as the disk.
+    /// Tests a small write in `tmp/` and its rename into `blobs/`. Blocks for as long as the disk does.
     pub(crate) fn probe(&self) {
         if self.packs.is_unknown() {
-            // Without that no copy can be stored, as another one of its blob may be here.
+            // No copy can be stored without the index, because its blob may already have one here.
             self.refusals.refuse(&StoreError::Unready.to_string());
             return;
         }
@@ -218,7 +215,7 @@ impl Store {
                 Ok(space) if space.free > CERTAINLY_FREE => {
                     self.refusals.refuse(&format!("it shows free space and says: {error}"));
                 }
-                // A full disk is told as one.
+                // A full disk is reported as full, not as unwritable.
                 _ => self.refusals.accept(),
             },
             Err(error) if is_disks(&error) => self.refusals.refuse(&error.to_string()),
@@ -229,7 +226,7 @@ impl Store {
         }
     }
 
-    /// A sync that fails here loses nothing of anybody's, so the process goes on.
+    /// A failed sync here loses no user data, so it does not stop the server.
     fn try_to_write(&self) -> io::Result<()> {
         let (written, placed) = (self.layout.tmp.join(PROBE), self.layout.blobs.join(PROBE));
         let mut file = fs::private().create(true).truncate(true).open(&written)?;
@@ -270,7 +267,7 @@ mod tests {
         })
     }
 
-    /// `tmp` is a plain file: no right of root's passes that by.
+    /// Replaces `tmp` with a regular file, which makes writes fail even for root.
     fn break_it(dir: &Path) {
         std::fs::remove_dir(dir.join("tmp")).expect("empty");
         std::fs::write(dir.join("tmp"), "").expect("written");

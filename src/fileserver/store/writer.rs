@@ -1,4 +1,4 @@
-//! A copy on its way to the disk.
+//! Writes a new copy to a pack or to its own file.
 
 use std::mem;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use ringmaster_platform::hashing::Hasher;
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId, Sha256};
 
-/// What was announced has room for as much again as has come of it, but for no less than this: announcing costs nobody else
-/// anything, and a large copy lies on its disk in a few runs.
+/// For a copy of declared length, the reservation doubles as data arrives, growing by at least this much. A declaration
+/// alone thus takes no space from others, and a large copy has few fragments.
 fn ahead() -> u64 {
     tuned("blob reservation bytes", 4 * 1024 * 1024, 1_024..=65_536)
 }
@@ -25,14 +25,13 @@ fn ahead() -> u64 {
 pub(crate) struct NewCopy {
     pub(crate) blob_id: BlobId,
     pub(crate) copy_id: CopyId,
-    /// The exact size where it is known before the bytes.
+    /// The exact size, if known in advance.
     pub(crate) length: Option<u64>,
-    /// A copy that is to be deleted, or was found damaged just now, and gives way to this one. Any other that is there
-    /// stays.
+    /// A garbage or damaged copy that this one may replace. Any other existing copy stays.
     pub(crate) replaces: Option<CopyId>,
 }
 
-/// A copy that grows. Nothing is left of one that is dropped before [`Self::commit`].
+/// A copy being written. Dropping it before [`Self::commit`] discards the data.
 #[derive(Debug)]
 pub(crate) struct Writer {
     store: Arc<Store>,
@@ -43,15 +42,14 @@ pub(crate) struct Writer {
     size: u64,
 }
 
-/// Where the bytes go.
 #[derive(Debug)]
 enum To {
-    /// As long as they are few enough for a pack.
+    /// Used while the data is small enough for a pack.
     Memory(Vec<u8>),
     File(Box<Growing>),
 }
 
-/// The bytes that it takes of the store's room.
+/// Capacity reserved for a write in flight, and released on drop.
 #[derive(Debug)]
 pub(super) struct Reserved {
     store: Arc<Store>,
@@ -79,7 +77,7 @@ impl Store {
     /// Begins a new copy.
     ///
     /// # Errors
-    /// `Full` where the announced length does not fit, `Refused`, or `Io`.
+    /// `Full` if the declared length does not fit, `Refused`, or `Io`.
     pub(crate) fn begin(self: &Arc<Self>, new: NewCopy) -> Result<Writer, StoreError> {
         self.writing_anew(|| self.begin_copy(new))
     }
@@ -99,14 +97,14 @@ impl Store {
         Ok(Writer { store: Arc::clone(self), new, room, to, sha256: Hasher::new(), size: 0 })
     }
 
-    /// Whether a copy of so many bytes goes to a pack.
+    /// Whether a copy of `size` bytes is stored in a pack.
     pub(crate) fn is_packed(&self, size: u64) -> bool {
         self.pack_below > 0 && size <= self.pack_below
     }
 }
 
 impl Writer {
-    /// Takes the next bytes.
+    /// Appends data.
     ///
     /// # Errors
     /// `Full`, `Refused` or `Io`. The copy then can only be dropped.
@@ -151,7 +149,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Reserves what a copy of `size` bytes takes, and a step ahead where more was announced.
+    /// Reserves space for `size` bytes, and one step more if a greater length was declared.
     fn make_room(&mut self, size: u64) -> Result<(), StoreError> {
         let (needed, free) = (size - self.room.bytes, self.store.usage()?.free);
         if free < needed {
@@ -162,12 +160,12 @@ impl Writer {
         Ok(())
     }
 
-    /// The digest of the bytes taken so far.
+    /// The digest of the data written so far.
     pub(crate) fn sha256(&self) -> Sha256 {
         self.sha256.clone().finish()
     }
 
-    /// The CRC of the bytes taken so far, see [`BlobCrc::finish`].
+    /// The CRC of the data written so far; see [`BlobCrc::finish`].
     pub(crate) fn crc(&self) -> u32 {
         match &self.to {
             To::Memory(bytes) => {
@@ -179,11 +177,10 @@ impl Writer {
         }
     }
 
-    /// Makes the copy durable and visible, in this order. The same copy of the same bytes that is there already is as
-    /// good as this one.
+    /// Makes the copy durable, then visible. Also succeeds if an identical copy is already stored.
     ///
     /// # Errors
-    /// `Conflict` where another copy of the blob is there, `Full`, `Refused` or `Io`.
+    /// `Conflict` if another copy of the blob exists, `Full`, `Refused` or `Io`.
     pub(crate) fn commit(self) -> Result<Stored, StoreError> {
         let sha256 = self.sha256();
         self.commit_as(sha256)

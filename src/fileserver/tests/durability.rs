@@ -1,4 +1,4 @@
-//! What a file server keeps through a `kill -9`, on a full disk, and with a blob far larger than its memory.
+//! A file server under `kill -9`, on a full disk, and with a blob far larger than its memory.
 
 mod batches;
 
@@ -21,12 +21,12 @@ use sha2::Digest;
 const DATA_DIR: &str = "RINGMASTER_TEST_DATA_DIR";
 const NODE: &str = "RINGMASTER_TEST_NODE";
 
-/// Copies up to this size are packed, where any are.
+/// `pack_below` for the tests that use packs.
 const PACKED: u64 = 128 << 10;
-/// As many as the program has.
+/// The same number as in the `ringmaster` program.
 const BLOCKING_THREADS: usize = 128;
 
-/// Not a test of its own: what the others start as a process, to measure it and to kill it.
+/// Not a test: the other tests start it as a process, to measure it and to kill it.
 #[test]
 #[ignore = "started by the other tests as a process of its own"]
 fn server_process() {
@@ -39,14 +39,14 @@ fn server_process() {
 
 async fn run_server(data_dir: String, node: String) {
     let server = Server::start(Path::new(&data_dir), vec![node]).await;
-    // Whole or not at all: the other one waits for it.
+    // Write the file atomically, because the parent process waits for it.
     let (file, half) = (monitored(Path::new(&data_dir)), Path::new(&data_dir).with_extension("half"));
     std::fs::write(&half, server.server.monitored_at().to_string()).expect("written");
     std::fs::rename(half, file).expect("renamed");
     server.server.stopped().await.expect("runs until it is killed");
 }
 
-/// Where a process says at which address it is watched.
+/// The file in which a process publishes its monitoring address.
 fn monitored(data_dir: &Path) -> PathBuf {
     data_dir.with_extension("monitored")
 }
@@ -78,7 +78,7 @@ impl Process {
         let address =
             ServerAddress { server_id: entry.server_id, epoch: entry.epoch, uuid: entry.uuid, url: entry.url };
         let process = Self { child, address };
-        // The directory has admitted it; it has read the answer when it says where it is watched.
+        // The directory has admitted the process, which publishes its monitoring address once it has read the response.
         wait_until("the process knows its epoch", || monitored(data_dir).exists()).await;
         let _ = std::fs::remove_file(monitored(data_dir));
         process
@@ -89,7 +89,7 @@ impl Process {
         self.child.wait().expect("gone");
     }
 
-    /// The most memory that was ever resident, in bytes.
+    /// The peak resident memory, in bytes.
     fn peak_memory(&self) -> u64 {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).expect("it runs");
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).expect("the kernel tells");
@@ -112,7 +112,7 @@ async fn what_was_acknowledged_survives_a_kill_and_nothing_else() {
     let blobs = client();
     let mut acknowledged: Vec<(BlobId, usize)> = Vec::new();
     for round in 0..6_u128 {
-        // Each other time small copies are packed: what the one way has stored, the other has as well.
+        // Every second round packs small copies. Each mode must find the copies that the other has stored.
         let pack_below = if round % 2 == 0 { 0 } else { PACKED };
         let mut process = Process::start_packing(&directory, &node, dir.path(), pack_below).await;
         assert_eq!(temporary_files(dir.path()), 0, "cleared at the start");
@@ -224,7 +224,7 @@ async fn a_gibibyte_goes_through_in_constant_memory() {
 struct SmallDisk(TempDir);
 
 impl SmallDisk {
-    /// Nothing where this user may not mount, which it says.
+    /// Reports the test as skipped and returns `None` if this user may not mount.
     fn mount(size: &str) -> Option<Self> {
         let dir = TempDir::new().expect("a temporary directory");
         let mounted = Command::new("mount")
@@ -241,14 +241,14 @@ impl SmallDisk {
         None
     }
 
-    /// Somebody else takes all the room that is left.
+    /// Fills all free space with an unrelated file.
     fn fill(&self) {
         let mut others = std::fs::File::create(self.0.path().join("others")).expect("made");
         while others.write_all(&[7; 4096]).is_ok() {}
     }
 }
 
-/// Takes what room there is, again and again, until this is dropped. Then it is there again.
+/// Keeps filling all free space until it is dropped, and then frees that space.
 struct Greed(Arc<AtomicBool>, Option<JoinHandle<()>>);
 
 impl Greed {
@@ -284,7 +284,7 @@ struct SmallServer {
 }
 
 impl SmallServer {
-    /// Nothing where there can be no such disk.
+    /// `None` if a small file system cannot be mounted.
     async fn start() -> Option<Self> {
         let disk = SmallDisk::mount("48m")?;
         let directory = Directory::new();
@@ -337,7 +337,7 @@ async fn a_full_disk_is_told_and_leaves_nothing() {
     server.server.shutdown().await.expect("stopped");
 }
 
-/// Small copies share files, so that a deletion writes something. Where somebody else has filled the disk, it goes all the same.
+/// Small copies share files, so a deletion needs a write. It must succeed even if another program has filled the disk.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_others_have_filled_can_still_be_emptied() {
     const COPIES: u128 = 300;
@@ -355,8 +355,8 @@ async fn a_disk_that_others_have_filled_can_still_be_emptied() {
     assert!(left.items.is_empty(), "{} copies are left", left.items.len());
 }
 
-/// What is kept for deletions is gone as well, and whatever becomes free is taken. Deletions that find no room say so, and what has
-/// files of its own needs none.
+/// The reserve for deletions is used up too, and any freed space is taken at once. Deletions that lack space report it,
+/// and unpacked copies need no space to be deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn on_a_disk_without_any_room_everything_is_read_and_large_copies_are_deleted() {
     const SMALL: u128 = 400;
@@ -367,7 +367,7 @@ async fn on_a_disk_without_any_room_everything_is_read_and_large_copies_are_dele
     put_all(&blobs, at, LARGE_ONES..LARGE_ONES + LARGE, 140_000).await;
     std::fs::remove_file(it.disk.0.path().join("packs/reserve")).expect("it was kept");
     for entry in std::fs::read_dir(it.disk.0.path().join("packs/index")).expect("listed") {
-        // The log of the index has room of its own for some ten thousand deletions.
+        // The index's log has preallocated space for some ten thousand deletions.
         let path = entry.expect("listed").path();
         if path.extension().is_some_and(|extension| extension == "log") {
             let log = std::fs::File::options().write(true).open(path).expect("opened");
@@ -401,7 +401,7 @@ async fn on_a_disk_without_any_room_everything_is_read_and_large_copies_are_dele
     assert!(left.items.is_empty(), "{} copies are left", left.items.len());
 }
 
-/// Ids of copies that are not packed.
+/// The first id of the copies that are not packed.
 const LARGE_ONES: u128 = 1_000_000;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -421,7 +421,7 @@ async fn a_server_on_a_full_disk_starts_again() {
     }
 }
 
-/// Whoever opens a pipe that nobody writes to waits as for a disk that says nothing.
+/// Opening a FIFO without a writer blocks, which simulates a hung disk.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_disk_that_hangs_makes_a_dead_server_and_one_that_answers_again_a_live_one() {
     let directory = Directory::new();
@@ -443,7 +443,7 @@ async fn a_disk_that_hangs_makes_a_dead_server_and_one_that_answers_again_a_live
             drop(blobs.head(at, BlobId(1)).await);
         }
     };
-    // Each is given up after a while by who asks, and by nobody else.
+    // Each read times out at the client, but stays blocked in the server.
     let reads = futures_util::future::join_all((0..BLOCKING_THREADS + 8).map(|_| read()));
     tokio::time::timeout(DEADLINE, reads).await.expect("the server looks dead");
     let writer = std::fs::OpenOptions::new().write(true).open(&file).expect("somebody reads");
@@ -491,7 +491,7 @@ async fn a_disk_without_inodes_is_a_full_one() {
     put(&blobs, at, BlobId(3), &large).await.expect("there is room again");
 }
 
-/// For whoever reads the test's output.
+/// Prints a line to the test's output.
 fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
 }

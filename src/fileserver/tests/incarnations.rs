@@ -31,7 +31,7 @@ async fn each_coming_names_the_one_before_also_after_a_restart() {
     directory.with_ledger(|ledger| ledger.state = None);
     directory.raise_epoch(ServerId(1));
     wait_until("it takes the new epoch", || server.server.epoch() == Some(Epoch(2))).await;
-    // Being down, it may have come more than once.
+    // While it was marked as down, the server may have registered more than once.
     let asked = requests(&directory);
     assert!(
         asked.len() > 1 && asked.windows(2).all(|pair| pair[1].last.is_some() && pair[1].last == pair[0].next),

@@ -1,4 +1,4 @@
-//! Damage on a file server's disk: found, told, and never taken for a copy.
+//! Damage on a file server's disk is detected, reported, and never treated as a valid copy.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -86,7 +86,7 @@ async fn a_damaged_copy_is_told_at_once_and_once() {
         wait_until("it is told", || !damage_reports(&it.directory, blob_id).is_empty()).await;
     }
 
-    // What was replaced before it could be told is not told.
+    // A damaged copy that is replaced before it could be reported is not reported.
     it.directory.with_ledger(|ledger| ledger.refuses_reports = true);
     assert!(get(&it.blobs, &it.at(), replaced, None).await.is_err());
     it.blobs.delete(&it.at(), replaced, COPY).await.expect("deleted");
@@ -157,8 +157,8 @@ async fn a_scrub_finds_what_nobody_reads() {
         put(&client(), &server.address(), blob(number), &content(16 * CHUNK)).await.expect("stored");
     }
     flip(&server.data_file(blob(33)), 5);
-    // Forty seconds' work, so that there is time to stop it in the middle. Whoever asks again meanwhile changes nothing, and
-    // a restart, at full speed, goes on where it was.
+    // The scrub would take forty seconds, which leaves time to interrupt it. A second request meanwhile has no effect,
+    // and after a restart the scrub resumes, at full speed.
     client().scrub(&server.address()).await.expect("taken");
     wait_for_metric(server.server.monitored_at(), "scrubbed_blobs_total", 2).await;
     client().scrub(&server.address()).await.expect("taken");
@@ -177,7 +177,7 @@ async fn a_scrub_finds_what_nobody_reads() {
     server.server.shutdown().await.expect("stopped");
     assert!(before > 0);
 
-    // By itself, again and again.
+    // Periodic scrubs need no request.
     directory.with_ledger(|ledger| ledger.reports.clear());
     let always = Scrubbing { interval: Duration::from_secs(1), max_rate: 1024 * 1024 * 1024 };
     let server = Server::start_scrubbing(dir.path(), vec![node], always).await;
@@ -193,7 +193,7 @@ async fn a_scrub_goes_on_within_a_blob_after_a_restart() {
     let dir = TempDir::new().expect("a temporary directory");
     let slow = Scrubbing { interval: Duration::ZERO, max_rate: MIB };
     let server = Server::start_scrubbing(dir.path(), vec![node.clone()], slow).await;
-    // Forty seconds' work.
+    // Scrubbing this blob takes forty seconds.
     put(&client(), &server.address(), BlobId(7), &content(640 * CHUNK)).await.expect("stored");
     flip(&server.data_file(BlobId(7)), 40 * 1024 * 1024 - 1);
     client().scrub(&server.address()).await.expect("taken");

@@ -1,4 +1,4 @@
-//! How the directory comes to know what a file server holds.
+//! The inventories by which a file server reports its copies to the directory.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ async fn everything_is_told_in_pages_after_each_new_epoch() {
         }
     });
     let stored: BTreeMap<_, _> = putting.buffer_unordered(32).collect().await;
-    // Where the record is lost, it is told that something is there.
+    // A copy whose record is lost is still reported as present.
     let lost = *stored.keys().nth(7).expect("there are more");
     trailer::cut_off(&it.server.data_file(lost));
 
@@ -105,7 +105,7 @@ async fn everything_is_told_again_every_so_often_and_at_each_start() {
     wait_until("everything is told at the start", || reports(&directory, 1).iter().any(holds_it)).await;
     server.server.shutdown().await.expect("stopped");
 
-    // Where the directory comes to the same sum, nothing is listed.
+    // If the directory computes the same sum, no copies are listed.
     directory.with_ledger(|ledger| {
         ledger.inventory_ms = Some(100);
         ledger.agrees = true;

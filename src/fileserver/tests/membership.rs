@@ -1,4 +1,4 @@
-//! How a file server comes into its cluster and stays there, and whose data directory it takes.
+//! How a file server joins its cluster and stays registered, and which data directories it accepts.
 
 use std::time::{Duration, Instant};
 
@@ -13,7 +13,7 @@ use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_types::{BlobId, ClusterId, Epoch, Generation, ServerId};
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Takes connections and never answers: what a node looks like whose process hangs.
+/// Accepts connections and never responds, like a node whose process hangs.
 async fn hanging_node() -> String {
     let (listener, url) = bind().await;
     tokio::spawn(async move {
@@ -25,7 +25,7 @@ async fn hanging_node() -> String {
     url
 }
 
-/// Nobody listens there, and nobody else can as long as the socket lives.
+/// An address that refuses connections. The socket keeps its port reserved.
 fn dead_node() -> (TcpSocket, String) {
     let socket = TcpSocket::new_v4().expect("a socket");
     socket.bind(([127, 0, 0, 1], 0).into()).expect("a free port");
@@ -33,7 +33,7 @@ fn dead_node() -> (TcpSocket, String) {
     (socket, format!("http://{address}"))
 }
 
-/// Sends whoever asks somewhere else.
+/// Redirects every registration to `to`.
 async fn redirecting_node(to: &str) -> String {
     let (listener, url) = bind().await;
     let location = format!("{to}/register");
@@ -52,7 +52,7 @@ async fn every_node_hears_of_it_however_slow_another_is() {
     let directory = Directory::new();
     let (one, two, three) = (directory.node().await, directory.node().await, directory.node().await);
     let dir = TempDir::new().expect("a temporary directory");
-    // The third node is named by nobody but the directory itself.
+    // The third node is not configured: the server learns of it from the directory.
     let (_dead, dead) = dead_node();
     let configured = vec![dead, hanging_node().await, one.clone(), two.clone()];
     let server = Server::start(dir.path(), configured).await;
@@ -127,7 +127,7 @@ async fn a_restart_keeps_its_name_and_its_blobs() {
     assert!(get(&client(), &second.address(), BlobId(1), None).await.expect("read") == bytes);
     second.server.shutdown().await.expect("stopped");
 
-    // Without a directory it serves what it holds, and takes nothing.
+    // Without a directory the server serves reads and refuses writes.
     let (_dead, dead) = dead_node();
     let (server, url) = try_start(dir.path(), vec![dead]).await.expect("starts");
     let address = ServerAddress { server_id, epoch: Epoch(1), uuid: uuid(dir.path()), url };
@@ -150,7 +150,7 @@ async fn a_call_waits_for_the_word_of_the_admission() {
     let (server, url) = try_start(dir.path(), vec![directory.node().await]).await.expect("starts");
     wait_until("the directory has admitted it", || directory.with_ledger(|ledger| ledger.registrations > 0)).await;
     let address = ServerAddress { server_id: ServerId(1), epoch: Epoch(1), uuid: uuid(dir.path()), url };
-    // The answer got lost: it hears of its admission when it asks again.
+    // The response was lost, so the server learns of its admission when it retries.
     let (blobs, began) = (client(), Instant::now());
     while let Err(error) = put(&blobs, &address, BlobId(1), b"x").await {
         assert!(began.elapsed() >= PATIENCE, "it did not wait: {error}");

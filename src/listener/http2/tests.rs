@@ -1,4 +1,5 @@
-//! HTTP/2 spoken by hand, so that what no client does can be done: requests without an end, resets, windows of nothing.
+//! Tests with hand-written HTTP/2 frames, for behaviour that no client library produces: unfinished requests, resets
+//! and zero windows.
 
 use std::net::SocketAddr;
 
@@ -36,7 +37,7 @@ fn limits(short: Duration) -> Limits {
     Limits { head: short, stall: short, ..Limits::default() }
 }
 
-/// `/much` is a large answer in pieces, `/hang` none at all.
+/// Starts a server. `/much` returns a large response, and `/hang` never responds.
 async fn start(limits: Limits) -> Server {
     let dir = tempfile::tempdir().expect("a directory");
     let (certificate, key) = (dir.path().join("c.pem"), dir.path().join("k.pem"));
@@ -60,7 +61,7 @@ async fn start(limits: Limits) -> Server {
             std::future::pending::<()>().await;
         }
         if path == "/early" {
-            // As a body is treated that is refused.
+            // The body of a refused request is drained in the same way.
             tokio::spawn(request.into_body().collect());
         } else {
             let _ = request.into_body().collect().await;
@@ -90,7 +91,7 @@ impl Server {
         self.counts.cut.get_or_create(&crate::metrics::Of { listener: "test", what: why }).get()
     }
 
-    /// Somebody else is served.
+    /// Asserts that a new client is served.
     async fn serves(&self) {
         let mut client = self.connect(&[]).await;
         client.send(&request(1, "/", END_STREAM)).await.expect("sent");
@@ -108,12 +109,12 @@ impl Client {
         self.stream.flush().await
     }
 
-    /// The next frame: kind, stream, payload. Nothing where the connection has ended.
+    /// The next frame: kind, stream, payload. `None` if the connection has ended.
     async fn next(&mut self) -> Option<(u8, u32, Vec<u8>)> {
         self.frame().await.map(|(kind, _, stream, payload)| (kind, stream, payload))
     }
 
-    /// The stream that has ended.
+    /// The stream of the next frame whose kind, flags and stream match `ended`.
     async fn ended(&mut self, ended: impl Fn(u8, u8, u32) -> bool) -> Option<u32> {
         loop {
             let (kind, flags, stream, _) = self.frame().await?;
@@ -180,7 +181,7 @@ async fn many_requests_share_a_connection_up_to_a_limit() {
     };
     client.until(all).await.expect("all are answered");
 
-    // Without an end they stay in hand, and what comes beyond is refused by itself.
+    // Unfinished requests stay in flight, and each stream beyond the limit is refused individually.
     let mut client = server.connect(&[]).await;
     let mut sent = Vec::new();
     for at in 0..MOST_STREAMS + 20 {
@@ -218,7 +219,7 @@ async fn who_only_calls_off_loses_the_connection() {
             let stream = 1 + 2 * at;
             let cancel = frame(RST_STREAM, 0, stream, &[0, 0, 0, 8]);
             let sent = if pause {
-                // The request is at work by the time.
+                // The request is being handled by the time it is reset.
                 let sent = client.send(&request(stream, "/hang", END_STREAM)).await;
                 tokio::time::sleep(Duration::from_millis(2)).await;
                 sent.and(client.send(&cancel).await)
@@ -256,7 +257,7 @@ async fn who_says_nothing_in_a_handshake_or_behind_it_is_cut() {
         assert!(ended.is_err() || said.is_empty(), "{said:?}");
     }
     assert_eq!(server.cut("handshake"), 2);
-    // All that it says is that it is there.
+    // This client sends only the connection preface.
     server.connect(&[]).await.is_ended().await;
     assert_eq!(server.cut("silent"), 1);
     server.serves().await;

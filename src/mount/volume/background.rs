@@ -1,4 +1,4 @@
-//! Work that no request asks for: write-back, renewals, and the last commits before the mount ends.
+//! Background work: write-back, renewals, and the last commits before the mount ends.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
@@ -25,7 +25,7 @@ const PARALLEL_FILES: usize = 16;
 impl Volume {
     /// Never returns.
     pub(crate) async fn maintain(self: Arc<Self>) {
-        // A task of its own, because saving the data of a failed commit blocks this one.
+        // Renew the lease in a separate task, because saving the data of a failed commit blocks this task.
         let volume = self.clone();
         let _renewal =
             AbortOnDropHandle::new(task::spawn(async move { volume.lease.keep_alive(&volume.remote).await }));

@@ -22,13 +22,14 @@ use crate::uploader::{Draft, discard_draft};
 
 /// After this many drafts have lost to other writers, a commit gives up atomicity in order to finish.
 const DRAFT_ATTEMPTS: usize = 3;
-/// A rewrite loses its draft only to server failures. It fails after this many, because pieces would leave a truncated file.
+/// Attempts for a rewrite, which loses its draft only to server failures. The commit then fails, because sending it in
+/// pieces would expose a truncated file.
 const REWRITE_ATTEMPTS: usize = 10;
-/// Per commit. Large patches are limited further by their memory.
+/// Concurrent patches per commit. Large patches are limited further by their memory.
 const PARALLEL_PATCHES: usize = 8;
 
 impl Volume {
-    /// Makes the changes durable. Those of an unlinked file do not outlive the mount anyway.
+    /// Makes the changes durable. Does nothing for an unlinked file, which does not outlive the mount anyway.
     pub(super) async fn commit(&self, state: &mut State) -> Result<()> {
         if state.draft.is_some() { Ok(()) } else { self.write_back(state).await }
     }

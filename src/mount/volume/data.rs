@@ -19,7 +19,8 @@ use crate::notices::Cached;
 use crate::open_file::{Descriptor, State};
 use crate::ranges::overlap;
 
-/// A change that grows a file by more asks the cluster first, so that it is this call that reports `EFBIG` or `EDQUOT`.
+/// A change that grows a file by more than this resizes it in the cluster first, so that the same call reports `EFBIG`
+/// or `EDQUOT`.
 const MAX_UNCHECKED_GROWTH: u64 = 1 << 30;
 
 impl Volume {
@@ -89,7 +90,7 @@ impl Volume {
         let descriptor = self.descriptor(handle)?;
         if how.contains(WriteFlags::FUSE_WRITE_CACHE) {
             call.mapper.get_or_init(|| descriptor.opener);
-            // The kernel keeps the page and takes it to be clean, so it is recorded even if the call is abandoned.
+            // The kernel now considers the page clean, so the write is recorded even if the call is abandoned.
             let state = &mut *descriptor.file.state.write().await;
             return self.change(&Call::default(), &descriptor, state, Change::Write(offset, data)).await;
         }
@@ -166,7 +167,8 @@ impl Volume {
         if self.record(state, writer, change).is_ok() {
             return Ok(());
         }
-        // The cache disk is probably full. Blocks go first, because an early commit exposes an unfinished file.
+        // The cache disk is probably full. Evict cached blocks first, because an early commit exposes an unfinished
+        // file.
         self.cache.evict_to(0);
         if self.record(state, writer, change).is_ok() {
             return Ok(());

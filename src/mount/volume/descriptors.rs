@@ -57,7 +57,8 @@ impl Volume {
     pub(crate) async fn create(&self, call: &Call, new: &NewEntry, flags: i32) -> Result<(Entry, Opened)> {
         let writer = self.random_id();
         let entry = match self.make(new, writer).await {
-            // Another client was faster. The kernel looks the name up again, and checks that file's permissions.
+            // Another client created the file first. On `ESTALE` the kernel looks the name up again, and checks that
+            // file's permissions.
             Err(errno) if errno == Errno::EEXIST && flags & libc::O_EXCL == 0 => return Err(Errno::ESTALE),
             entry => entry?,
         };

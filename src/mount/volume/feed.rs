@@ -15,7 +15,7 @@ use crate::notices::Cached;
 use crate::remote::by_id;
 
 const WAIT: Duration = Duration::from_secs(30);
-/// Batches events, and lets the responses to this mount's own changes arrive before their events are judged.
+/// Batches events, and lets the responses to this mount's own changes arrive before their events are processed.
 const PAUSE: Duration = Duration::from_millis(50);
 
 impl Volume {
@@ -77,7 +77,8 @@ impl Volume {
         }
     }
 
-    /// Expires this process's attributes, and returns what the kernel must drop. Known changes, such as its own, drop nothing.
+    /// Expires this process's cached attributes, and returns the items that the kernel must drop. Changes that are
+    /// already known, such as this mount's own, drop nothing.
     fn outdated_by(&self, change: &Change) -> Vec<Cached> {
         let ino = self.inodes().find(change.file_id);
         let open_version = ino

@@ -20,7 +20,7 @@ const MAX_POLL: Duration = Duration::from_millis(200);
 /// `close` returns before its `flock` lock is released, so even a non-blocking attempt waits this long.
 const RELEASE_DELAY: Duration = Duration::from_millis(100);
 
-/// A lock in the kernel's terms, still without file and lease. No range means the whole file.
+/// Converts the kernel's lock parameters. The file id and the lease are filled in later. No range means the whole file.
 pub(crate) fn range_lock(
     (holder, flock): (u64, bool),
     range: Option<RangeInclusive<u64>>,
@@ -69,7 +69,7 @@ impl Volume {
         let (started, mut pause) = (Instant::now(), MIN_POLL);
         while !self.try_lock(call, &descriptor, handle, lock).await? {
             if lock.flock {
-                // As on Linux, a conversion gives up the old lock, so that two of them cannot deadlock.
+                // As on Linux, a conversion releases the old lock, so that two conversions cannot deadlock.
                 self.unlock_all(&mut *descriptor.file.state.write().await, (lock.holder, true)).await?;
             }
             // Polls with queries, which cost the cluster no log entries.
@@ -93,7 +93,7 @@ impl Volume {
         Ok(())
     }
 
-    /// The pages count as current only afterwards, so a concurrent `open` also waits.
+    /// Drops the kernel's outdated pages. They are marked current only afterwards, so a concurrent `open` also waits.
     pub(super) async fn drop_outdated_pages(&self, descriptor: &Descriptor) {
         let state = descriptor.file.state.read().await;
         let State { ino, base, paged_version, failures, .. } = *state;
@@ -116,7 +116,7 @@ impl Volume {
             return Ok(false);
         }
         if lock.kind == LockType::Shared && state.holders.contains_key(&owner) {
-            // A downgrade admits readers.
+            // Commit before a downgrade, which lets other clients read.
             self.commit(state).await?;
         }
         let mut is_replaced = false;
@@ -166,7 +166,8 @@ impl Volume {
 
     async fn send_lock(&self, lock: &RangeLock) -> Result<Option<Inode>> {
         let sent = self.remote.call(|it| async move { it.set_range_lock(lock).await }).await;
-        // A lock that the mirror does not have would be renewed forever.
+        // The cluster may now hold a lock that the local mirror lacks. Abandon the lease, or that lock would be renewed
+        // forever.
         if let Err(errno) = sent
             && (lock.kind == LockType::Unlock || [Errno::ESTALE, Errno::EIO].contains(&errno))
         {

@@ -72,7 +72,7 @@ impl Volume {
         state.publish();
     }
 
-    /// Adds what this mount knows beyond a response: uncommitted changes, or a commit that overtook it.
+    /// Builds the kernel's reply from a response and newer local state: uncommitted changes, or a later commit.
     fn describe(&self, ino: u64, fetched: Attributes) -> Entry {
         let file = self.open_file(ino);
         let local = file.as_ref().and_then(|file| file.local());
@@ -163,7 +163,7 @@ impl Volume {
         self.remote.call(|it| async move { it.set_inode(&by_id(file_id), set).await }).await.map_err(stale_if_missing)
     }
 
-    /// The caller's quota, as far as the credentials may see it.
+    /// The caller's usage and quota, if the credentials allow reading them.
     pub(crate) async fn space(&self) -> Space {
         let usage = timeout(USAGE_TIMEOUT, self.remote.directory.usage()).await.ok().and_then(Result::ok);
         let (bytes, files) = usage.map(|it| ((it.bytes, it.max_bytes), (it.files, it.max_files))).unwrap_or_default();

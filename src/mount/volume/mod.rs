@@ -38,7 +38,7 @@ use crate::open_file::{Descriptor, OpenFile};
 use crate::remote::Remote;
 use crate::uploader::Uploader;
 
-/// Enough that unrelated names rarely share one.
+/// Enough locks that unrelated names rarely share one.
 const GATES: usize = 1024;
 
 /// An inode for the kernel, which may cache it for `ttl`.
@@ -71,8 +71,8 @@ pub(crate) struct Volume {
     files: Mutex<HashMap<u64, (Arc<OpenFile>, usize)>>,
     descriptors: Mutex<HashMap<u64, Arc<Descriptor>>>,
     listings: Mutex<HashMap<u64, Arc<tokio::sync::Mutex<listing::Listing>>>>,
-    /// By the hash of a name. A file is not opened while it loses its name, so an open one always gets its draft.
-    /// Each holds the time of the last unlink or rename that took it.
+    /// Striped locks, indexed by the hash of a name. They keep a file from being opened while it is unlinked or
+    /// replaced, so an open file always gets its draft. Each holds the time of the last unlink or rename that took it.
     gates: Vec<RwLock<Option<Instant>>>,
     uploader: Uploader,
     last_handle: AtomicU64,

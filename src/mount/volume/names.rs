@@ -156,7 +156,8 @@ impl Volume {
         self.open_file(self.inode_of(attributes)?)
     }
 
-    /// The open file that has this name. The cluster is asked only if one had it when the kernel last looked.
+    /// Returns the open file that has this name. The cluster is queried only if an open file had the name at the
+    /// kernel's last lookup.
     async fn open_at(&self, place: Place, child: &Child) -> Result<Option<Arc<OpenFile>>> {
         if !self.open_inodes().into_iter().any(|ino| self.place(ino) == Ok(place)) {
             return Ok(None);
@@ -167,7 +168,7 @@ impl Volume {
         }
     }
 
-    /// Sends a request that takes the name of `victim`, which continues as a draft.
+    /// Sends a request that unlinks or replaces `victim`. The open file then continues as a draft.
     async fn displace(
         &self,
         victim: Option<Arc<OpenFile>>,

@@ -1,4 +1,4 @@
-//! What a server runs on: the operating system, or a simulated process.
+//! The environment of a server: the operating system, or a simulated process.
 //!
 //! [`task`], [`fs`] and the clock ask [`current`] for a simulated process, and otherwise use the operating system. In a
 //! release build `current` is constantly `None`.
@@ -20,7 +20,7 @@ use ringmaster_types::simulation::IS_POSSIBLE;
 
 /// Time and randomness.
 pub trait Clock: Send + Sync + 'static {
-    /// Time since some fixed moment of this process; never runs backwards and no one sets it.
+    /// Time since a fixed moment of this process. It never runs backwards and cannot be set.
     fn monotonic(&self) -> Duration;
     /// Milliseconds since the Unix epoch by the machine's wall clock, which may jump.
     fn wall_ms(&self) -> u64;

@@ -1,6 +1,6 @@
 //! The simulator's network, which carries whole HTTP requests in place of TCP, TLS and HTTP's wire format.
 //!
-//! Code that would open a socket first asks [`host::current`](crate::host::current) for a [`Network`].
+//! Code that would open a socket first asks [`host::current`](crate::host::current) for a [`HostNetwork`].
 
 use std::error::Error;
 use std::io;
@@ -19,7 +19,8 @@ pub type Body = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 /// A request that has arrived at a port.
 #[derive(Debug)]
 pub struct Incoming {
-    /// Its URI has only a path and a query. Extensions are carried along, in place of what TLS would prove.
+    /// The URI has only a path and a query. Extensions are passed through, in place of the identity that TLS would
+    /// prove.
     pub request: Request<Body>,
     pub from: SocketAddr,
     /// Dropping it breaks the connection. It is closed when the server learns that the caller has given up.

@@ -6,7 +6,7 @@ fn key() -> SigningKey {
     SigningKey::from_seed(&[7; 32])
 }
 
-/// When the permissions of these tests end.
+/// The expiry time of the capabilities in these tests.
 const END: u64 = 1_000_000;
 
 fn other() -> Bearer {
@@ -88,7 +88,7 @@ proptest! {
         prop_assert!(Capability::verify(other(), &text).is_err());
     }
 
-    /// A directory node's own has no signature that would keep other bytes out.
+    /// A directory node's capability is unsigned, so the parser itself must reject non-canonical bytes.
     #[test]
     fn what_is_read_is_written_as_it_came(bytes in any::<[u8; BODY_BYTES]>(), method in 0..10_u8, present in 0..5_u8) {
         let mut form = bytes;

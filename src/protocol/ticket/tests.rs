@@ -140,7 +140,7 @@ fn nothing_of_a_ticket_is_shown() {
     assert_eq!(format!("{:?}", minted()), "Ticket(…)");
 }
 
-/// A scope that owns its parts, so that each can be drawn at random.
+/// A scope that owns its fields, so that proptest can generate them.
 #[derive(Clone, Debug, PartialEq)]
 struct Drawn {
     method: &'static str,

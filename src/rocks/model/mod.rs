@@ -1,8 +1,8 @@
 //! The simulator's stand-in for RocksDB, which has threads and files of its own.
 //!
-//! A [`Database`] keeps its rows in memory and its write-ahead log in a file of [`ringmaster_platform::fs`], so the faults of
-//! the simulated disk affect it. It promises only what RocksDB does: after a power cut it has a prefix of the writes that
-//! includes all synced ones. Tables need not be declared. Damage is an error of the kind `InvalidData`.
+//! A [`SimulatedDb`] keeps its rows in memory and its write-ahead log in a file of [`ringmaster_platform::fs`], so the
+//! faults of the simulated disk affect it. It promises only what RocksDB does: after a power cut it has a prefix of the
+//! writes that includes all synced ones. Tables need not be declared. Damage is an error of the kind `InvalidData`.
 
 mod log;
 mod tables;

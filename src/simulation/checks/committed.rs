@@ -32,21 +32,21 @@ pub(super) struct Committed {
     pub drives: BTreeMap<ServerUuid, IpAddr>,
     /// While safe mode is on: the garbage from before, whose erasure may have been under way.
     pub garbage_before_safe_mode: Option<BTreeSet<CopyAt>>,
-    /// The same while a backup holds garbage collection.
+    /// While a backup holds garbage collection: the garbage from before the hold.
     pub garbage_before_hold: Option<BTreeSet<CopyAt>>,
 }
 
-/// What a change of the state means for the other checks.
+/// The effects of a state change that the other checks need.
 #[derive(Default)]
 pub(super) struct Transition {
-    /// The copies that records name from now on.
+    /// The copies that extent records newly reference.
     pub named: Vec<CopyAt>,
     /// The effective `min_copies` before, if the policy has changed.
     pub previous_min_copies: Option<usize>,
     pub entered_safe_mode: bool,
     /// The earlier records of the blobs that have lost a placement.
     pub reduced: Vec<Extent>,
-    /// Whether, along with these records, the policy or the standing of a file server has changed.
+    /// Whether, along with these records, the policy or the state of a file server has changed.
     pub has_changed_topology: bool,
 }
 
@@ -188,7 +188,7 @@ impl Committed {
         self.hosts.iter().filter(move |(_, address)| **address == host).map(|(server, _)| *server)
     }
 
-    /// Rises with each offline recovery.
+    /// The generation, which rises with each offline recovery.
     pub(super) fn generation(&self) -> u32 {
         readable(recovery::generation_counter(&self.rows))
     }

@@ -9,7 +9,8 @@ use crate::machine::Machine;
 use ringmaster_domain::{BlobId, CopyId};
 use ringmaster_fileserver::simulation::{self as fileserver, Contents, Inspection};
 
-/// What the files hold now; with `only`, of one blob. The pack index is ignored, so deleted copies may be included.
+/// The current contents of the disk, limited to one blob if `only` is set. The pack index is ignored, so deleted copies
+/// may be included.
 pub(super) fn current(server: &Machine, only: Option<BlobId>) -> Contents {
     contents(&server.disk, only)
 }

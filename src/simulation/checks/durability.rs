@@ -138,8 +138,8 @@ pub(super) fn segment_unlinked(truth: &mut Truth, server: &Machine, unlinked: &S
     let path = durable.segments.iter().find(|segment| segment.number == unlinked.segment).map(|segment| &segment.path);
     let mut sole = unlinked.copies.iter().map(|&(blob, copy)| CopyOn { blob, host: server.address, copy });
     for copy in sole.clone() {
-        // A copy that was stored while this segment was unreadable replaces the one in it without an event. If the server
-        // crashed before the receipt, the ledger has not heard of it.
+        // A copy that was stored while this segment was unreadable replaces the segment's copy without an event. If the
+        // server crashed before the receipt, the ledger lacks the new copy.
         let successor = intact(&durable, copy.blob).filter(|new| new.is_packed && Some(&new.path) != path);
         let is_unheard_of = |new: CopyOn| truth.ledger.condition(new).is_none();
         if truth.ledger.condition(copy) == Some(Condition::Intact)

@@ -36,7 +36,7 @@ pub(super) fn erased(truth: &mut Truth, server: &Machine, erased: &Erased) {
         }
     }
     truth.ledger.set(copy, Condition::Erased);
-    // The erasure must leave the other one alone.
+    // The erasure must not affect the server's other copy of the blob.
     beside.into_iter().for_each(|(other, condition)| truth.ledger.set(other, condition));
     truth.erasers.extend(server.process().map(|process| (copy, Arc::downgrade(&process))));
 }
@@ -83,7 +83,8 @@ fn is_beside(server: &Machine, other: CopyOn, erased: CopyOn) -> bool {
     other != erased && others.any(|found| !found.is_packed || has_erased_file)
 }
 
-/// Whether a released copy is intact, and its live blob has lacked it ever since. No disaster excuses its erasure.
+/// Whether a released copy is intact, and has not been erasable since its release, while its blob is live. No disaster
+/// excuses its erasure.
 fn is_needed(truth: &Truth, server: &Machine, copy: CopyOn) -> bool {
     if truth.erasable.contains(&copy) || !truth.committed.live_extents().contains_key(&copy.blob) {
         return false;

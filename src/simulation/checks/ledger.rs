@@ -1,4 +1,4 @@
-//! The fate of every copy that a file server has stored, according to its events and to the faults.
+//! The status of every copy that a file server has stored, according to its events and to the faults.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -44,7 +44,7 @@ impl Condition {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fate {
     pub condition: Condition,
-    /// Whether a committed record has ever named it.
+    /// Whether a committed record has ever referenced the copy.
     pub was_named: bool,
 }
 

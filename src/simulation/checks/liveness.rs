@@ -23,7 +23,7 @@ use ringmaster_protocol::cluster_health::HealthLevel;
 /// The longest fixed backoff of the product is two minutes: that of a disk which has refused writes.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(150);
 const POLL: Duration = Duration::from_millis(200);
-/// Between two scrubs that are ordered because a corrupt copy has not been noticed.
+/// The interval between scrubs that are ordered because a corrupt copy has not been noticed.
 const SCRUB_PAUSE: Duration = Duration::from_secs(20);
 
 /// Repairs and erasures can each cause more of the other, so the sum of the timers is allowed several times.
@@ -45,7 +45,7 @@ enum Awaited {
 impl Awaited {
     fn choose(truth: &mut Truth) -> Self {
         use Awaited::{Erasures, GarbageRows, Repairs};
-        // After a disaster, the danger lies in what is erased once safe mode is off.
+        // After a disaster, the dangerous erasures are those that follow the end of safe mode.
         let least = if truth.cluster.scenario.disaster.is_some() { Erasures } else { Repairs };
         one_of(&mut truth.random, [least, least, Erasures, GarbageRows])
     }
@@ -105,11 +105,11 @@ async fn settled(cluster: &Cluster, awaited: Awaited) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// What the cluster can achieve with the machines and the data that it has left.
+/// The best state that the cluster can reach with its remaining machines and data.
 struct Outlook {
     /// The live extents, except those without an intact copy after a fault beyond the guarantees.
     repairable: BTreeMap<BlobId, Extent>,
-    /// The spread that each of them must have on servers that stay.
+    /// The spread that each repairable extent must have on servers that are not being drained.
     spread: Spread,
     /// Whether no repair or drain is blocked by lost data or too few servers.
     can_finish: bool,

@@ -188,7 +188,8 @@ pub(crate) fn blobs_only_on(disks: &[IpAddr]) -> Vec<BlobId> {
     truth::read_truth(|truth| tolerance::blobs_only_on(truth, disks))
 }
 
-/// Books a fault that has just removed, replaced or restored files of a file server. Any other loss of a copy fails a check.
+/// Records a fault that has just removed, replaced or restored files of a file server. Any other loss of a copy fails a
+/// check.
 pub(crate) fn disk_changed(machine: &Machine) {
     with_truth(|truth| durability::book_fault(truth, machine, Condition::Missing));
 }

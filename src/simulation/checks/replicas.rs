@@ -17,7 +17,7 @@ const COMPARED_WRITES: u32 = 32;
 const CHECKED_ENTRIES: u32 = 64;
 /// One in this many votes, truncations and purges is compared with the disk.
 const CHECKED_PROMISES: u32 = 4;
-/// The most rows that a failure lists.
+/// The maximum number of rows that a failure lists.
 const SHOWN_ROWS: usize = 4;
 
 pub(super) fn state_changed(truth: &mut Truth, node: &Machine, Applied { entries, state }: &Applied) {

@@ -13,7 +13,7 @@ use ringmaster_directory::simulation as directory;
 use ringmaster_domain::{ReadStore, query};
 use ringmaster_protocol::cluster_health::{ClusterHealth, HealthLevel};
 
-/// For the repair of a few hundred small extents.
+/// Long enough to repair a few hundred small extents.
 const LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(200);
 

@@ -31,7 +31,7 @@ impl Spread {
         Self { disks: disks.len(), machines: machines.len(), zones: zones.len() }
     }
 
-    /// The most that this many copies can use of it.
+    /// The largest part of this spread that `copies` copies can cover.
     pub(super) fn with_copies(self, copies: usize) -> Self {
         self.capped(Self { disks: copies, machines: copies, zones: copies })
     }
@@ -53,7 +53,7 @@ impl Spread {
 pub(super) struct Topology<'a> {
     truth: &'a Truth,
     servers: BTreeMap<ServerId, Server>,
-    /// What the policy asks of the servers that are not being drained, whether they run or not.
+    /// The spread that the policy requires on the servers that are not being drained, whether they run or not.
     pub target: Spread,
 }
 
@@ -104,7 +104,7 @@ impl<'a> Topology<'a> {
     }
 }
 
-/// What the policy asks of a cluster that consists of `servers`.
+/// The spread that the policy requires in a cluster that consists of `servers`.
 fn target_on<'a>(truth: &Truth, servers: impl Iterator<Item = &'a Server>) -> Spread {
     let committed = &truth.committed;
     let disks = servers.map(|server| committed.host(server.server_id));

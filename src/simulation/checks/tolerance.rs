@@ -46,7 +46,7 @@ pub(super) fn blobs_only_on(truth: &Truth, disks: &[IpAddr]) -> Vec<BlobId> {
     hit.map(|copy| copy.blob).filter(|blob| !survives(*blob)).collect()
 }
 
-/// For a copy of a live blob.
+/// Whether a copy of a live blob may be destroyed.
 fn is_redundant(truth: &Truth, extent: &Extent, copy: CopyOn, garbage: &BTreeSet<CopyOn>) -> bool {
     let recorded: Vec<CopyOn> = truth.recorded(extent).collect();
     let pending = truth
@@ -59,7 +59,7 @@ fn is_redundant(truth: &Truth, extent: &Extent, copy: CopyOn, garbage: &BTreeSet
     survives && (garbage.contains(&copy) || destroyed + 1 < truth.committed.copies())
 }
 
-/// For a copy of a blob that is deleted or not committed yet.
+/// Whether a copy of a deleted or uncommitted blob may be destroyed.
 fn is_unneeded(truth: &Truth, copy: CopyOn, garbage: &BTreeSet<CopyOn>) -> bool {
     let copies = || truth.ledger.of_blob(copy.blob);
     if copies().all(|(_, fate)| !fate.was_named) {

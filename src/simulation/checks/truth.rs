@@ -35,7 +35,7 @@ pub(super) struct Truth {
     pub opened_wrong: BTreeMap<IpAddr, bool>,
     /// The process that has erased each copy. Unless it has ended, the erasure is durable.
     pub erasers: BTreeMap<CopyOn, Weak<Process>>,
-    /// The same for segments, by machine and number.
+    /// The process that has unlinked each segment, by machine and segment number.
     pub unlinkers: BTreeMap<(IpAddr, u32), Weak<Process>>,
     /// The process on each machine whose first inventory has been checked.
     pub inventoried: BTreeMap<IpAddr, Weak<Process>>,
@@ -48,7 +48,7 @@ pub(super) struct Truth {
 }
 
 pub(super) struct Vanished {
-    /// Whether the inventory that is under way must notice.
+    /// Whether the running inventory must notice that the copy is missing.
     pub is_due: bool,
 }
 

@@ -47,7 +47,7 @@ impl Excuses {
         self.0.lock().has_disk_faults
     }
 
-    /// A run has at most one.
+    /// The rewinds of the index. A run has at most one.
     pub(crate) fn rewinds(&self) -> Vec<Rewind> {
         self.0.lock().rewinds.clone()
     }

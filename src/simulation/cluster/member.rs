@@ -22,7 +22,7 @@ macro_rules! either {
 }
 
 impl Member {
-    /// What its process runs on. The file servers on the drives of one machine share it.
+    /// The machine that the member's process runs on. The file servers on the drives of one machine share it.
     pub(crate) fn machine(&self) -> &Arc<Machine> {
         match self {
             Self::Node(node) => &node.machine,
@@ -30,7 +30,7 @@ impl Member {
         }
     }
 
-    /// What holds its data: its drive, or else its machine.
+    /// The drive that holds the member's data, or else its machine.
     pub(crate) fn drive(&self) -> &Arc<Machine> {
         either!(self, program => &program.machine)
     }

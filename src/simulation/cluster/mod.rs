@@ -34,7 +34,7 @@ use ringmaster_protocol::setup::SetupCode;
 /// The data directory of every server, on its own simulated disk.
 pub(crate) const DATA_DIR: &str = "/simulated/data";
 pub(crate) const ADMIN: &str = "admin";
-/// Of every account.
+/// The password of every account.
 pub(crate) const PASSWORD: &str = "violet-kayak-drizzle-82";
 
 pub(crate) struct Cluster {

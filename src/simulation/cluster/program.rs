@@ -84,7 +84,7 @@ impl<T: Send + 'static> Program<T> {
         self.current.lock().error.lock().take()
     }
 
-    /// Looks at the server if it is up, even while it is paused. Nothing that owns its files may be kept afterwards.
+    /// Inspects the server if it is up, even while it is paused. The result must not own any of the server's files.
     pub(crate) fn inspect<R>(&self, look: impl FnOnce(&T) -> R) -> Option<R> {
         let instance = Arc::clone(&self.current.lock());
         self.machine.process()?.within(|| instance.server.lock().as_ref().map(look))

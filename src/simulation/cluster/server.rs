@@ -22,7 +22,7 @@ use ringmaster_protocol::join::SignedToken;
 use ringmaster_types::ServerId;
 
 const PORT: u16 = 3051;
-/// Between two looks at the file servers of a process with several.
+/// The interval at which a process with several file servers polls their status.
 const POLL: Duration = Duration::from_millis(50);
 
 /// The id under which each machine or drive was last admitted.
@@ -70,7 +70,7 @@ impl Deref for Server {
 }
 
 impl Server {
-    /// One for each disk.
+    /// Creates one file server for each disk.
     pub(super) fn on(machine: Arc<Machine>, config: ServerConfig, disks: u8) -> Vec<Arc<Self>> {
         let holders: Vec<_> = match disks {
             1 => vec![Arc::clone(&machine)],
@@ -103,7 +103,7 @@ impl Server {
         self.started_with.lock().clone()
     }
 
-    /// The bytes and the number of the copies that it believes it holds.
+    /// The bytes and the number of copies, according to the server's own counters.
     pub(crate) fn totals(&self) -> Option<(u64, u64)> {
         self.inspect(|running| match running {
             Running::One(server) => fileserver::totals(server),

@@ -65,7 +65,7 @@ pub(super) struct State {
     pub mounts: u64,
     /// Set while that mount is open.
     pub on_power_cut: Option<OnPowerCut>,
-    /// Each with the number of the open file that holds it.
+    /// The file locks, each with the number of the open file that holds it.
     pub locks: Vec<(u64, Ino, Lock)>,
     pub opened_files: u64,
     /// The changes and syncs that complete before an interruption.

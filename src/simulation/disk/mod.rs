@@ -1,8 +1,9 @@
 //! A file system in memory that promises only what POSIX does.
 //!
-//! The data and length of a file are durable after a sync of the file, and a name after a sync of its directory. A power cut
-//! keeps any subset of the other changes, except that sectors and renames are atomic, and that the changes of one name keep
-//! their order. `file` models the data, `tree` the names, and `device` the injected errors. Start with [`Disk`].
+//! The data and length of a file are durable after a sync of the file, and a name after a sync of its directory. A
+//! power cut keeps any subset of the other changes, except that sectors and renames are atomic, and that the changes of
+//! one name keep their order. `file` models the data, `tree` the names, and `device` the injected errors. Start with
+//! [`SimDisk`].
 
 mod bare_host;
 mod content;
@@ -77,7 +78,7 @@ impl Disk {
         self.0.state().countdown = None;
     }
 
-    /// `Errors::default()` ends them.
+    /// Injects I/O errors. `DiskErrorRates::default()` ends them.
     pub(crate) fn set_errors(&self, errors: Errors) {
         self.0.state().errors = errors;
     }
@@ -111,7 +112,7 @@ impl Disk {
         durable.is_ok_and(|ino| tree.find(path) == Ok(ino) && tree.file(ino).is_ok_and(file::File::is_synced))
     }
 
-    /// What a power cut could leave now. The disk itself is unaffected.
+    /// An image that a power cut could leave now. The disk itself is unaffected.
     pub(crate) fn image(&self) -> Image {
         let state = &mut *self.0.state();
         let mut tree = state.tree.clone();

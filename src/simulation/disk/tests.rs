@@ -11,7 +11,7 @@ fn process<T>(disk: &Disk, work: impl FnOnce() -> T) -> T {
     bare_host::within(disk.mount(Box::new(|| {})), work)
 }
 
-/// The different results of `look` after `work` and a power cut, over many seeds.
+/// The different results of `observe` after `work` and a power cut, over many seeds.
 fn outcomes<T: Ord>(work: impl Fn(&Disk) -> io::Result<()>, look: impl Fn() -> T) -> BTreeSet<T> {
     let outcome = |seed| {
         let disk = Disk::new("test", Rng::with_seed(seed));

@@ -20,7 +20,7 @@ use ringmaster_fileserver::simulation::CopyOnDisk;
 use ringmaster_platform::fs;
 use ringmaster_types::BlobId;
 
-/// Where hidden files wait, on the same disk.
+/// The directory that holds hidden files, on the same disk.
 const ASIDE: &str = "/simulated/aside";
 /// A large copy has one checksum for each chunk of this size.
 const CHUNK_BYTES: u64 = 64 << 10;

@@ -1,4 +1,4 @@
-//! Faults beyond the guarantees. Each declares in the cluster's excuses what it breaks, before it acts.
+//! Faults beyond the guarantees. Before it acts, each declares in the cluster's waivers which guarantees it breaks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -150,7 +150,7 @@ impl Faults {
             }
         });
         let id = node.id;
-        // It may stop or be outvoted first.
+        // The node may stop or be outvoted first.
         let _ = self.cluster.as_admin(move |client| async move { client.transfer(Some(id)).await }).await;
         self.report(Incident::Diverged(node, permit, calm));
         Some(())

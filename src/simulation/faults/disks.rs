@@ -16,7 +16,7 @@ use crate::machine::Latency;
 use crate::scenario::one_of;
 use crate::world::millis;
 
-/// A leader forgets its fast syncs after 10 seconds, and then looks at the slow ones a few times.
+/// A leader's fast syncs expire after 10 seconds, and it then needs a few checks of the slow ones.
 const STEP_DOWN_LIMIT: Duration = Duration::from_secs(14);
 
 impl Faults {
@@ -33,7 +33,7 @@ impl Faults {
         Some(())
     }
 
-    /// Blocks one drive, while the others of its machine go on.
+    /// Blocks one drive, while the others of its machine keep working.
     pub(super) async fn hang_disk(&self, random: &mut Rng) -> Option<()> {
         let mut servers = self.cluster.servers();
         servers.retain(|server| server.machine.chassis().is_some());

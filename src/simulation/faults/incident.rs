@@ -1,4 +1,4 @@
-//! What a fault leaves for the operator to do.
+//! The damage that a fault leaves for the operator to repair.
 
 use std::sync::Arc;
 

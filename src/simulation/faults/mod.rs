@@ -1,8 +1,8 @@
 //! The fault injector. Each seed selects a mix of faults, and some also a [`Disaster`](crate::scenario::Disaster).
 //!
-//! A fault is a future that does its damage, waits, and undoes what can be undone. What cannot be undone becomes an
+//! A fault is a future that does its damage, waits, and undoes the damage if possible. Permanent damage becomes an
 //! [`Incident`] for the operator. Ordinary faults stay within `docs/use/guarantees.md`; a disaster first declares which
-//! guarantees it breaks, in the cluster's excuses. Start with [`Faults::run`].
+//! guarantees it breaks, in the cluster's waivers. Start with [`FaultInjector::run`].
 
 mod absence;
 mod aim;
@@ -59,7 +59,7 @@ pub(crate) struct Faults {
     blocked: Mutex<BTreeMap<(IpAddr, IpAddr), u32>>,
     /// The member that was last restarted or worked on, which makes it a likely target.
     focus: Mutex<Option<Member>>,
-    /// The network and the disks between faults.
+    /// The network conditions and the disk latency between faults.
     usual: (Conditions, Latency),
 }
 

@@ -20,11 +20,11 @@ use ringmaster_platform::fs;
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(3);
 /// How long a damaged block may outlast the other faults. A node reads its whole index at least every 40 seconds.
 const REBUILD_LIMIT: Duration = Duration::from_secs(120);
-/// The most entries that are written only to make a node need a snapshot.
+/// The maximum number of entries that are written only to make a node need a snapshot.
 const MOST_SKIPPED: u64 = 20;
 
 impl Faults {
-    /// The leader, or any node of a cluster that has at least `least` nodes.
+    /// The leader or a random node. `None` if the cluster has fewer than `min_nodes` nodes.
     fn choose_node(&self, least: usize, random: &mut Rng) -> Option<Arc<Node>> {
         let nodes = Some(self.cluster.nodes()).filter(|nodes| nodes.len() >= least)?;
         self.cluster.leader().filter(|_| random.bool()).or_else(|| random.choice(nodes))

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::cluster::{Cluster, Member};
 use crate::world;
 
-/// Between two looks at all processes, and so the longest delay of a restart.
+/// The interval at which all processes are polled, and so the longest delay of a restart.
 const TICK: Duration = Duration::from_millis(100);
 /// The delay before a process that has failed is restarted.
 const BACKOFF: Duration = Duration::from_millis(400);
@@ -24,7 +24,7 @@ pub(crate) struct Supervisor {
 
 #[derive(Default)]
 struct Unit {
-    /// The number of [`Hold`]s.
+    /// The number of [`RestartInhibitor`]s.
     holds: u32,
     has_disk_fault: bool,
     /// Whether the disk has had a fault since the process started.
@@ -113,7 +113,8 @@ impl Supervisor {
         hold
     }
 
-    /// Accepts an exit whose message contains `text`, or again none. An earlier exit is judged by the earlier expectation.
+    /// Accepts an exit whose message contains `text`; `None` clears the expectation. An earlier exit is judged by the
+    /// earlier expectation.
     pub(crate) fn expect_failure(&self, member: &Member, text: Option<&'static str>) {
         self.examine_exit(member);
         self.unit(member, |unit| (unit.expected, unit.has_failed_as_expected) = (text, false));

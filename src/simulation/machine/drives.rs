@@ -1,7 +1,8 @@
 //! Machines with several data disks.
 //!
-//! Each such disk is a *drive*: a [`Machine`] with a name, a disk and an address of its own, by which faults and checks tell it
-//! from the others. It has the process, the power supply, the clock and the network of the machine that it is built into.
+//! Each such disk is a *drive*: a [`SimMachine`] with a name, a disk and an address of its own, by which faults and
+//! checks identify it. It shares the process, the power supply, the clock and the network of the machine that it is
+//! installed in.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ use ringmaster_platform::clock::Clock;
 use ringmaster_platform::host::Host;
 use ringmaster_platform::{fs, network};
 
-/// How a drive is built in.
+/// The attachment of a drive to its machine.
 pub(super) struct Bay {
     pub chassis: Weak<Machine>,
     pub mount_point: PathBuf,
@@ -40,7 +41,7 @@ fn in_bay(address: IpAddr, bay: u8) -> IpAddr {
 }
 
 impl Machine {
-    /// Builds in an empty drive, which the next process finds mounted.
+    /// Installs an empty drive, which the next process finds mounted.
     pub(crate) fn add_drive(self: &Arc<Self>) -> Arc<Self> {
         let number = u8::try_from(self.drives.lock().len() + 1).expect("a machine has few drives");
         let bay = Bay {
@@ -63,7 +64,7 @@ impl Machine {
         self.drives.lock().iter().filter(is_present).cloned().collect()
     }
 
-    /// The machine that this drive is built into; `None` if this is no drive.
+    /// The machine that this drive is installed in; `None` if this is not a drive.
     pub(crate) fn chassis(&self) -> Option<Arc<Self>> {
         self.bay.as_ref()?.chassis.upgrade()
     }

@@ -18,7 +18,7 @@ pub(crate) struct Conditions {
     pub late_ms: u64,
     /// A small, complete request of a server arrives twice.
     pub duplicated: f64,
-    /// A piece of a body is cut in two, and each has its own fate.
+    /// A piece of a body is cut in two, and each half is delayed or lost independently.
     pub split: f64,
 }
 
@@ -39,7 +39,7 @@ impl Conditions {
         }
     }
 
-    /// Keeps only what a healthy network does.
+    /// Keeps only latency and splitting, which a healthy network has too.
     pub(crate) fn without_faults(self) -> Self {
         Self { delayed: self.delayed, latency_ms: self.latency_ms, split: self.split, ..Self::default() }
     }

@@ -17,7 +17,7 @@ use ringmaster_platform::network::{Body, Incoming};
 use ringmaster_platform::task::BoxedTask;
 use ringmaster_trust::simulated::Caller;
 
-/// What all clients allow for a new connection.
+/// The connect timeout of all clients.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_DUPLICATED_BYTES: u64 = 64 * 1024;
 /// Servers ignore the port that a connection comes from.

@@ -24,7 +24,7 @@ const SILENCE_MS: RangeInclusive<u64> = 500..=30_000;
 /// The wait for the next retransmission after a partition has healed.
 const RETRANSMISSION_MS: RangeInclusive<u64> = 0..=400;
 
-/// What all links share.
+/// The state that all links share.
 pub(super) struct Medium {
     state: Mutex<State>,
     pub healed: Notify,
@@ -133,12 +133,12 @@ pub(super) const REQUEST: Message = Message { lost: "request lost", reset: "requ
 pub(super) const RESPONSE: Message = Message { lost: "response lost", reset: "response reset", late: "response late" };
 pub(super) const BODY: Message = Message { lost: "body lost", reset: "body reset", late: "body stalled" };
 
-/// What happens to a message, unless a partition holds it back.
+/// The arrival time or the failure of a message, unless a partition holds it back.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Fate {
-    /// `None` is at once.
+    /// The arrival time. `None` means immediately.
     due: Option<Instant>,
-    /// What the connection fails with instead of delivering the message.
+    /// The error with which the connection fails instead of delivering the message.
     pub error: Option<ErrorKind>,
 }
 

@@ -1,8 +1,8 @@
 //! The simulated network: whole HTTP requests with streamed bodies, and the faults that TCP lets through.
 //!
 //! Each request is a connection to the process that has the address when it is sent (`exchange`). Its heads, and each
-//! piece of its bodies (`transit`), cross a `link` on which [`Conditions`] and partitions decide their fate. The bytes of
-//! one body are never reordered or changed.
+//! piece of its bodies (`transit`), cross a `link` on which [`NetworkConditions`] and partitions decide whether and
+//! when they arrive. The bytes of one body are never reordered or changed.
 
 mod conditions;
 mod exchange;
@@ -58,7 +58,7 @@ impl Network {
         Endpoint { medium: Arc::clone(&self.0), station }
     }
 
-    /// Messages that are in flight keep their fate.
+    /// Messages that are in flight are not affected.
     pub(crate) fn set_conditions(&self, conditions: Conditions) {
         self.0.state().conditions = conditions;
     }

@@ -25,7 +25,7 @@ pub(super) struct Transit {
     source: Option<Body>,
     /// In order. An empty piece stands for the end of the body or for an error.
     in_flight: VecDeque<(Bytes, Fate)>,
-    /// They arrive with the end of the body.
+    /// The trailers arrive with the end of the body.
     trailers: Option<HeaderMap>,
     /// Waits for the first piece in flight.
     crossing: Option<BoxedTask<Result<(), ErrorKind>>>,
@@ -36,7 +36,7 @@ pub(super) struct Transit {
 }
 
 impl Transit {
-    /// Whatever the sender has ready travels with the head.
+    /// The data that the sender has ready travels with the head.
     pub(super) fn new(link: Link, source: Body) -> Self {
         let left = source.size_hint().exact();
         let source = (left != Some(0)).then_some(source);
@@ -157,7 +157,7 @@ impl http_body::Body for Transit {
 }
 
 impl Drop for Transit {
-    /// The sender goes on until the news that the receiver is gone has crossed the network.
+    /// The sender continues until the receiver's close has crossed the network.
     fn drop(&mut self) {
         let Some(source) = self.source.take().or(self.broken_source.take()) else { return };
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };

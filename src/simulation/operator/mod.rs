@@ -1,7 +1,8 @@
 //! The simulated administrator, who uses only the real APIs and the procedures in `docs/operate`.
 //!
-//! The administrator does routine work at random moments, responds to the incidents that faults leave behind, and leaves
-//! safe mode. Each task must finish within a bound once the faults have stopped. Start with [`Operator::run`].
+//! The administrator does routine work at random moments, responds to the incidents that faults leave behind, and
+//! leaves safe mode. Each task must finish within a bound once the faults have stopped. Start with
+//! [`SimOperator::run`].
 
 mod backup;
 mod index_restore;
@@ -33,7 +34,7 @@ use ringmaster_client::{ClientError, Directory as Client};
 
 /// How long the administrator's tasks may take after the faults have stopped.
 const TASK_LIMIT: Duration = Duration::from_secs(180);
-/// Between two looks at the progress of a task.
+/// The interval at which the progress of a task is polled.
 const POLL: Duration = Duration::from_millis(300);
 
 macro_rules! tasks {
@@ -89,7 +90,7 @@ pub(crate) struct Operator<'a> {
     /// The tasks in progress, for the message if one does not finish.
     running: Mutex<BTreeMap<&'static str, u32>>,
     ring: Mutex<servers::Plan>,
-    /// Held while `copies` or `min_copies` is changed, and while the other values are.
+    /// Held while `copies` or `min_copies` is changed. `changing_policy` is held for the other values.
     changing_copies: tokio::sync::Mutex<()>,
     changing_policy: tokio::sync::Mutex<()>,
     /// A task holds a read guard while safe mode has to stay on.
@@ -169,7 +170,7 @@ impl<'a> Operator<'a> {
         let fraction = if scenario.size == Size::Tiny { fraction / 3.0 } else { fraction };
         tasks.retain(|_| random.f64() < fraction);
         if scenario.has_faults && scenario.disaster.is_none() && random.u32(..12) == 0 {
-            // It leads to joint memberships and snapshot transfers, at which faults are aimed.
+            // Adding a node leads to joint memberships and snapshot transfers, at which faults are aimed.
             tasks.push(AddNode);
         }
         if scenario.has_faults && (scenario.most_disks > 1 || scenario.zones > 1) && random.u32(..6) == 0 {

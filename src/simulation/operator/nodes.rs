@@ -26,7 +26,7 @@ impl Operator<'_> {
         self.add_node().await;
         if random.bool() {
             let leaving = random.choice(&old)?;
-            // The others are a quorum of the new membership, so it must not be needed any more.
+            // The others are a quorum of the new membership, so the leaving node must not be needed any more.
             let _off = (old.len() > 1).then(|| {
                 note!(leaving.machine.name, "is switched off");
                 leaving.machine.kill();

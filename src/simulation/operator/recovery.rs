@@ -106,7 +106,7 @@ impl Operator<'_> {
         sleep(timers.grace + timers.inventory + timers.quarantine + timers.linger).await;
     }
 
-    /// "Comparing replicas". The operator notices late, so that the node has time to do harm.
+    /// Follows "Comparing replicas" in the manual. The operator notices late, so that the node has time to do harm.
     pub(super) async fn resolve_divergence(&self, node: &Arc<Node>, random: &mut Rng) -> Option<()> {
         let _investigation = self.investigation.read().await;
         let suspects = Mutex::new(BTreeMap::from([(node.id, Arc::clone(node))]));

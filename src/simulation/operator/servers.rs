@@ -22,7 +22,8 @@ const MOST_ADDED: u32 = 3;
 /// How long a server that holds the last copies of an unreadable blob is waited for. It cannot be emptied.
 const BLOCKED_LIMIT: Duration = Duration::from_secs(10);
 
-/// What the administrator intends, so that concurrent tasks never leave fewer file servers than `copies`.
+/// The ring that the administrator is working towards, so that concurrent tasks never leave fewer file servers than
+/// `copies`.
 pub(super) struct Plan {
     /// A lower bound for the machines that stay, including the replacements for lost ones.
     pub servers: u64,

@@ -1,4 +1,4 @@
-//! What production code asks the simulator: injected bugs, tuned constants and entropy; and what it reports back.
+//! The hooks through which production code gets injected bugs, tuned constants and entropy, and reports events.
 
 use std::any::Any;
 use std::ops::RangeInclusive;

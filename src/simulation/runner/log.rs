@@ -28,7 +28,8 @@ pub(super) fn install(filter: Targets) {
     }));
 }
 
-/// The name of whatever is executing. `None` for a process that has ended, whose last task runs on without a disk or a network.
+/// The name of the executing machine, or "run" outside any process. `None` for a process that has ended, whose last
+/// task runs on without a disk or a network.
 fn running() -> Option<String> {
     match machine::executing() {
         Some(machine) => machine.process().map(|_| machine.name.clone()),

@@ -29,7 +29,7 @@ pub(super) struct Report {
 
 struct Failures {
     seeds: u64,
-    /// The simulated time and the seed of the shortest one.
+    /// The simulated time and the seed of the shortest failing run.
     shortest: (Duration, u64),
 }
 

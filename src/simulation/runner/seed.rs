@@ -62,7 +62,7 @@ impl Variation {
 pub(super) struct Outcome {
     pub seed: u64,
     pub simulated: Duration,
-    /// Of the trace.
+    /// The digest of the trace.
     pub digest: u64,
     pub failure: Option<Failure>,
     pub counters: Vec<(Group, String, u64)>,
@@ -76,7 +76,7 @@ impl Outcome {
         format!("trace {:016x}", self.digest)
     }
 
-    /// Of a run that could not report for itself.
+    /// The outcome of a run that could not report its own.
     pub(super) fn failed(seed: u64, check: &str, message: String) -> Self {
         Self { seed, failure: Some(Failure { check: check.to_owned(), message }), ..Self::default() }
     }

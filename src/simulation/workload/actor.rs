@@ -23,7 +23,7 @@ use ringmaster_protocol::problem::{Code, Problem};
 /// Longer than the 10 s within which the API promises a response.
 const FULL_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// What all actors share.
+/// The state that all actors share.
 pub(super) struct Stage {
     pub cluster: Arc<Cluster>,
     pub mix: Mix,
@@ -31,7 +31,7 @@ pub(super) struct Stage {
     /// The login token of each user's lasting session.
     pub logins: Mutex<Vec<Arc<str>>>,
     pub ledger: Mutex<Ledger>,
-    /// Operations that continue while their clients go on.
+    /// Operations that continue while their clients start others.
     pub background: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -43,11 +43,11 @@ pub(super) struct Actor {
     pub owner: User,
     /// A session other than the lasting one, and its login token.
     pub session: Option<(Session, Arc<str>)>,
-    /// The nodes that it calls. Empty for all that the cluster has.
+    /// The nodes that the actor calls. Empty for all nodes of the cluster.
     pub nodes: Vec<Arc<Node>>,
-    /// When it stops retrying.
+    /// The time at which the actor stops retrying.
     pub deadline: Duration,
-    /// It retries until the deadline and has none of the habits of the mix.
+    /// Whether the actor retries until the deadline and ignores the behaviour probabilities of the mix.
     pub is_thorough: bool,
     /// When an attempt of the current request first sent the last piece of its body.
     pub body_sent: Arc<OnceLock<Moment>>,
@@ -245,7 +245,7 @@ impl Actor {
     }
 }
 
-/// Whether the client has caused the error, by breaking its request off or by impatience.
+/// Whether the client has caused the error, by interrupting its request or by a short timeout.
 fn is_own_fault(error: ErrorKind, manner: Manner) -> bool {
     manner.cut.is_some() || error == ErrorKind::TimedOut && manner.timeout < FULL_TIMEOUT
 }

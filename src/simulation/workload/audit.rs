@@ -13,7 +13,8 @@ use ringmaster_history::operation::{BASE, Call, Mode, Outcome, Path, Reply, Seen
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::uploads::Uploads;
 
-/// For one request, with its retries. It allows for an election, the return of file servers, and several timeouts.
+/// The time limit for one request, with its retries. It allows for an election, the return of file servers, and several
+/// timeouts.
 pub(super) const BOUND: Duration = Duration::from_secs(60);
 
 impl Actor {

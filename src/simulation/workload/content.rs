@@ -8,7 +8,7 @@ use fastrand::Rng;
 use ringmaster_history::operation::Content;
 use ringmaster_platform::hashing::sha256;
 
-/// What a response says about a content. A multipart file has no digest.
+/// The size and the SHA-256 by which a response identifies a content. A multipart file has no digest.
 type Description = (u64, Option<[u8; 32]>);
 
 /// All contents that were ever offered to the cluster. No two have the same description.

@@ -20,11 +20,11 @@ pub(super) struct Manner {
     /// Without `Content-Length`.
     pub is_chunked: bool,
     pub pieces: usize,
-    /// Before each piece that is sent, or after each of the first `pieces` that are received.
+    /// The pause before each piece that is sent, or after each of the first `pieces` that are received.
     pub pause: Duration,
     /// The number of bytes after which the request is interrupted.
     pub cut: Option<usize>,
-    /// For the response's head, apart from the pauses, and for each piece of its body.
+    /// The timeout for the response's head, apart from the pauses, and for each piece of its body.
     pub timeout: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! What the clients share: the histories, the contents, and what their responses have told them about each tree.
+//! The records that the clients share: the histories, the contents, and the state of each tree according to responses.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use crate::world::{self, Group};
 use ringmaster_history::operation::{Call, ETag, Moment, Operation, Outcome, Path, Reply, Seen, Token, User};
 use ringmaster_history::{History, Rules};
 
-/// The most changes of one tree whose outcome the clients leave unknown by choice. Each can double the search.
+/// The maximum number of changes of one tree whose outcome the clients leave unknown by choice. Each can double the
+/// search.
 const MOST_UNKNOWN: u32 = 5;
 
 #[derive(Default)]
@@ -24,7 +25,8 @@ pub(super) struct Ledger {
     counter_names: BTreeMap<[&'static str; 2], &'static str>,
 }
 
-/// All but the history may be out of date. It only makes the clients choose operations that are likely to succeed.
+/// The history and the last known state of one tree. The state may be out of date: it only helps the clients to choose
+/// operations that are likely to succeed.
 pub(super) struct TreeLedger {
     pub history: History,
     pub files: BTreeMap<Path, ETag>,

@@ -1,4 +1,4 @@
-//! What the users of one seed do: a random subset of the operations, with random weights and habits.
+//! The workload of one seed: a random subset of the operations, with random weights and client behaviour.
 
 use std::time::Duration;
 
@@ -65,7 +65,7 @@ pub(super) struct Mix {
     pub files: Vec<Path>,
     pub folders: Vec<Path>,
     pub lock_ttl: Duration,
-    /// For the first attempt of a request.
+    /// The timeout for the first attempt of a request.
     pub timeout: Duration,
     pub keyed: f64,
     pub conditional: f64,
@@ -77,7 +77,7 @@ pub(super) struct Mix {
     pub hesitates: f64,
     /// Sends or receives a body in pieces, with pauses.
     pub trickles: f64,
-    /// Breaks a request off within its body.
+    /// Interrupts a request within its body.
     pub abandons: f64,
     /// Chooses the size of a file near a multiple of the extent size.
     large: f64,

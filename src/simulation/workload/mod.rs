@@ -101,13 +101,13 @@ pub(crate) const EXPECTED: &[&str] = &[
 
 /// How long after the end of the faults clients still try to learn the outcomes of their requests.
 const OVERTIME: Duration = Duration::from_secs(15);
-/// The most operations that one client has in flight. It bounds the search for a linearization.
+/// The maximum number of operations that one client has in flight. It bounds the search for a linearization.
 const MOST_IN_FLIGHT: usize = 3;
 
 pub(crate) struct Workload {
     stage: Arc<Stage>,
     random: Mutex<Rng>,
-    /// The task that works on them has them meanwhile.
+    /// The bucket and mount workloads are taken out while their tasks run.
     buckets: Arc<Mutex<Option<Buckets>>>,
     mount: Arc<Mutex<Option<Mount>>>,
 }
@@ -231,7 +231,7 @@ impl Workload {
         }
     }
 
-    /// A user in its own tree.
+    /// An actor for a user in that user's own tree, which retries until the deadline.
     fn thorough_actor(&self, user: User) -> Actor {
         Actor {
             stage: Arc::clone(&self.stage),

@@ -10,12 +10,12 @@ use crate::world::millis;
 use ringmaster_history::operation::{Call, Moment, Outcome, Reply};
 use ringmaster_protocol::problem::Code;
 
-/// After so many failures an ordinary client stops, unless it needs to learn an outcome.
+/// After this many failures an ordinary client stops, unless it needs to learn an outcome.
 pub(super) const MOST_FAILURES: u32 = 5;
 
 pub(super) struct Performed {
     pub outcome: Outcome,
-    /// Of a success.
+    /// The response, if the operation succeeded.
     pub response: Option<Response>,
 }
 

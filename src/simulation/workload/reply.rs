@@ -13,7 +13,7 @@ use ringmaster_protocol::versions::{Emptied, Trash, Versions};
 pub(super) enum Invalid {
     /// The response lacks something that the API documents.
     Malformed,
-    /// It has or describes bytes that were never written there.
+    /// The response has or describes bytes that were never written to this file.
     WrongByte(String),
 }
 

@@ -33,7 +33,7 @@ struct Upload {
     /// Since when a request without a response may have committed it.
     in_doubt: Option<Moment>,
     failures: u32,
-    /// Of the file that it has become.
+    /// The `ETag` of the file that the upload has become.
     etag: Option<String>,
 }
 
@@ -195,7 +195,7 @@ impl Actor {
                 Err(Some(code))
             }
             Attempt::Unavailable => {
-                // The bytes of a request that was broken off are stored after its response.
+                // The bytes of an interrupted request are stored after its response.
                 upload.has_strays |= manner.cut.is_some();
                 Err(None)
             }
@@ -285,7 +285,7 @@ impl Actor {
     }
 }
 
-/// Adds the first `brought` of an upload's bytes to the request that creates it.
+/// Adds the first `length` bytes of an upload to the request that creates it.
 fn bringing(creation: Request, bytes: &Bytes, brought: usize) -> Request {
     creation.header(LENGTH, bytes.len()).header("content-type", OFFSET_OCTETS).uploading(bytes.slice(..brought))
 }

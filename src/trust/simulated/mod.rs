@@ -1,7 +1,7 @@
-//! What replaces TLS and HTTP's wire format on the simulator's network. Start with [`exchange`].
+//! Replaces TLS and HTTP's wire format on the simulator's network. Start with [`exchange`].
 //!
-//! Each request is a connection of its own. It carries its [`Caller`] in an extension, and the server runs both sides of
-//! the handshake in [`accept`]. Certificates are real, but their signatures are not verified.
+//! Each request is a connection of its own. It carries its [`SimulatedCaller`] in an extension, and the server runs
+//! both sides of the handshake in [`accept`]. Certificates are real, but their signatures are not verified.
 
 mod bodies;
 
@@ -108,7 +108,8 @@ pub enum Rejection {
     ByServer,
 }
 
-/// Runs the handshake of a request at a port for members. Returns what the caller has proven.
+/// Runs the handshake of a request at a port for members. Returns the authenticated caller, or `None` for an anonymous
+/// one.
 ///
 /// # Errors
 /// When either side would reject the other's certificate.

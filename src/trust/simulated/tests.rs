@@ -38,7 +38,7 @@ fn each_side_checks_the_other() {
     assert!(matches!(handshake(&stranger, NODE, false), Err(Rejection::ByServer)));
 }
 
-/// What the receiver gets, or `None` if its body breaks.
+/// The bytes that the receiver gets, or `None` if its body fails.
 async fn received(length: Option<u64>, pieces: &[Option<&'static str>]) -> Option<Bytes> {
     let frame = |piece: &Option<&'static str>| piece.map(|text| Frame::data(Bytes::from(text))).ok_or("broken");
     let body = StreamBody::new(stream::iter(pieces.iter().map(frame).collect::<Vec<_>>()));

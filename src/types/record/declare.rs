@@ -1,4 +1,5 @@
-//! The declarations of what is stored or logged. Each type is declared once, with its tags, and has its bytes from there.
+//! Macros that declare stored and logged types. Each type is declared once, with its tags, and its encoding is
+//! generated from that.
 //!
 //! ```text
 //! record! {
@@ -11,11 +12,11 @@
 //! }
 //! ```
 //!
-//! Tags go up, which a build checks, and are never used again. A field that was added later says `since` which schema it
-//! is written; until then, and in whatever is older, it reads as its type's default (nothing, 0, empty), so its type needs
-//! one. `choice!` declares an enum of which exactly one field is there, `numbered!` one that is a number.
+//! Tags must ascend, which is checked at compile time, and are never reused. A field added later names its first schema
+//! with `since`. In older data it decodes as its type's default (`None`, 0 or empty), so the type needs one. `choice!`
+//! declares an enum encoded as exactly one field, and `numbered!` an enum encoded as a number.
 
-/// A type whose bytes are tagged fields.
+/// Declares a struct that is encoded as tagged fields.
 #[macro_export]
 macro_rules! record {
     ($(#[$meta:meta])* $vis:vis struct $name:ident as $what:literal {
@@ -38,7 +39,7 @@ macro_rules! record {
     };
 }
 
-/// A type around one value that is a record by itself: a message of one field.
+/// Declares a newtype that is encoded as a message with one field.
 #[macro_export]
 macro_rules! single {
     ($(#[$meta:meta])* $vis:vis struct $name:ident($fvis:vis $type:ty) as $what:literal) => {
@@ -87,7 +88,7 @@ macro_rules! field {
     };
 }
 
-/// A message from its two directions; a field of another one, too.
+/// Implements `Message` from an encoder and a decoder, and `Value` so that the message can be nested.
 #[macro_export]
 macro_rules! message {
     ($name:ty as $what:expr, $this:ident, $out:ident, $fields:ident: $write:block $read:block) => {
@@ -115,8 +116,8 @@ macro_rules! message {
     };
 }
 
-/// An enum: exactly one of its fields is there, also where it holds a default. A variant holds nothing, a value, or
-/// fields of its own.
+/// Declares an enum encoded as exactly one field, which is written even if it holds a default. A variant holds nothing,
+/// a value, or named fields.
 #[macro_export]
 macro_rules! choice {
     ($(#[$meta:meta])* $vis:vis enum $name:ident as $what:literal {
@@ -199,7 +200,7 @@ macro_rules! variant {
     };
 }
 
-/// An enum that is a number. 0 is what an absent field reads as, and never one of them.
+/// Declares an enum encoded as a number. No variant may be 0, the value of an absent field.
 #[macro_export]
 macro_rules! numbered {
     ($(#[$meta:meta])* $vis:vis enum $name:ident as $what:literal {
@@ -227,7 +228,7 @@ macro_rules! numbered {
     };
 }
 
-/// A type around one value: it lies on the wire as that does.
+/// Encodes a newtype exactly like its inner value.
 #[macro_export]
 macro_rules! transparent {
     ($name:ty, $inner:ty) => {
@@ -255,7 +256,7 @@ macro_rules! transparent {
 
 pub use {choice, field, message, numbered, record, single, transparent, variant};
 
-/// Fails the build of a type whose tags do not go up: it would be written in an order in which it cannot be read.
+/// Fails the build unless the tags ascend, because the decoder rejects fields in any other order.
 pub const fn ascending(tags: &[u32]) {
     let mut place = 1;
     while place < tags.len() {
@@ -264,7 +265,7 @@ pub const fn ascending(tags: &[u32]) {
     }
 }
 
-/// The least of some tags.
+/// Returns the lowest tag.
 pub const fn least(tags: &[u32]) -> u32 {
     let mut least = tags[0];
     let mut place = 1;

@@ -1,12 +1,12 @@
 //! The binary encoding of stored rows and log entries.
 //!
-//! Each type is declared once, with its tags, by a macro of `declare`, and has both directions from there: protobuf's
-//! wire format behind one byte that names the version of the envelope. So a field can be added without touching what is
-//! stored, and the day on which tagged fields no longer do, the byte says so. A tag is never reused. The golden fixtures
-//! in `src/domain/tests/golden/records.txt` hold all that.
+//! Each type is declared once, with its tags, by a macro of `declare`, which generates its encoder and decoder. The
+//! encoding is an envelope version byte followed by the protobuf wire format. Fields can thus be added without
+//! rewriting stored data, and the version byte allows another encoding later. A tag is never reused. The golden
+//! fixtures in `src/domain/tests/golden/records.txt` enforce this.
 //!
-//! What cannot be read is a `Fault`, never a default: a node that guesses parts from the others. See `wire` for how strict
-//! that is, and `Schema` for how a form can change all the same.
+//! Undecodable data is a `Fault`, never a default, because a node that guessed would diverge from the others. See
+//! `wire` for the strictness rules, and `Schema` for how formats evolve.
 
 pub mod declare;
 mod schema;
@@ -23,16 +23,16 @@ use crate::Fault;
 
 /// The version of the envelope that this program writes, and the only one that it reads.
 pub const ENVELOPE: u8 = 1;
-/// Most records have fewer bytes, and so are written without being moved.
+/// Most records are smaller, and so are encoded without reallocation.
 const USUAL_BYTES: usize = 256;
 
 pub fn bad(what: &str) -> Fault {
     Fault(format!("a record has an invalid {what}: it was written by a newer release, or is damaged"))
 }
 
-/// What consists of tagged fields. Declared by `record!` or `choice!`.
+/// A type that consists of tagged fields. Declared by `record!` or `choice!`.
 pub trait Message: Sized {
-    /// For faults.
+    /// The type's name in error messages.
     const NAME: &'static str;
 
     fn write_fields(&self, out: &mut Writer);
@@ -42,21 +42,22 @@ pub trait Message: Sized {
     fn read_fields(fields: &mut Fields<'_>) -> Result<Self, Fault>;
 }
 
-/// What is one field of several. Declared by `choice!`, and by the list of all commands.
+/// A type encoded as exactly one of several fields, like a protobuf `oneof`. Declared by `choice!`, and by the list of
+/// all commands.
 pub trait Choice: Sized {
-    /// The least of its tags.
+    /// The lowest tag of any variant.
     const FIRST: u32;
 
     fn write_choice(&self, out: &mut Writer);
 
     /// # Errors
-    /// When the next field is none of its own.
+    /// If the next field is not one of the variants.
     fn read_choice(fields: &mut Fields<'_>) -> Result<Self, Fault>;
 }
 
-/// A value with bytes: a message in its envelope.
+/// A message with its envelope, as it is stored.
 pub trait Record: Message {
-    /// What comes before the message.
+    /// Returns a buffer that starts with the envelope version.
     fn envelope() -> Vec<u8> {
         let mut bytes = Vec::with_capacity(USUAL_BYTES);
         bytes.push(ENVELOPE);
@@ -70,15 +71,15 @@ pub trait Record: Message {
     }
 
     /// # Errors
-    /// When the bytes are no such record.
+    /// If the bytes are not a valid record of this type.
     fn from_bytes(bytes: &[u8]) -> Result<Self, Fault> {
         read(Self::message_of(bytes)?).map(|(value, _)| value)
     }
 
-    /// What is in the envelope.
+    /// Strips the envelope, and returns the encoded message.
     ///
     /// # Errors
-    /// When it is another version's.
+    /// If the bytes are empty or have another envelope version.
     fn message_of(bytes: &[u8]) -> Result<&[u8], Fault> {
         let name = Self::NAME;
         match bytes.split_first() {
@@ -94,7 +95,7 @@ pub trait Record: Message {
 
 impl<M: Message> Record for M {}
 
-/// Reads a message, and says which schema it needs.
+/// Decodes a message, and returns it with the schema that it requires.
 pub fn read<M: Message>(bytes: &[u8]) -> Result<(M, Schema), Fault> {
     let needs = Cell::new(Schema::FIRST);
     let mut fields = Fields::new(bytes, M::NAME, &needs)?;
@@ -103,7 +104,7 @@ pub fn read<M: Message>(bytes: &[u8]) -> Result<(M, Schema), Fault> {
     Ok((value, needs.get()))
 }
 
-/// An answer is a rejection, which is field 1, or an outcome.
+/// A command result is either a rejection, in field 1, or an outcome.
 impl<O: Choice, R: Value> Message for Result<O, R> {
     const NAME: &'static str = "answer";
 

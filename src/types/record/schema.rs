@@ -1,11 +1,11 @@
-//! Which forms of what is stored a cluster uses.
+//! The version of the stored formats that a cluster uses.
 
 use std::fmt;
 
 use crate::Fault;
 
-/// A version of the stored forms: the commands, fields and tables that may be used. A cluster has one, replicated, and it
-/// only rises, by a command, once all members have promised to understand the next.
+/// A format version: the commands, fields and tables that may be used. A cluster's schema is replicated and only
+/// increases, by a command, once all members have promised to support the next version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Schema(pub u64);
 
@@ -16,7 +16,7 @@ impl Schema {
     pub const SECOND: Self = Self(2);
     /// Adds the rules of redundancy for machines and zones, write-offs, and id floors after a rollback.
     pub const THIRD: Self = Self(3);
-    /// The newest that this program knows.
+    /// The newest schema that this release supports.
     pub const NEWEST: Self = if cfg!(feature = "next-schema") { Self(4) } else { Self::THIRD };
 
     /// The schema of the `next-schema` example.
@@ -24,13 +24,13 @@ impl Schema {
     #[doc(hidden)]
     pub const EXAMPLE: Self = Self(4);
 
-    /// The one after it.
+    /// The next schema.
     #[must_use]
     pub const fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
 
-    /// The fault of a program that meets a schema which it does not know.
+    /// The fault for a schema that this release does not support.
     #[doc(hidden)]
     pub fn unknown(self, place: &str) -> Fault {
         Fault(format!(

@@ -1,40 +1,40 @@
-//! How each kind of value fills a field. A type that is declared by one of the macros of `declare` needs nothing here.
+//! The field encodings of basic types. Types declared by the macros of `declare` need nothing here.
 
 use super::bad;
 use super::wire::{Fields, Payload, Wire, Writer};
 use crate::Fault;
 
-/// What fills one field.
+/// A value that is encoded in one field.
 pub trait Value: Sized {
     const WIRE: Wire;
 
-    /// Without the field's key.
+    /// Encodes the value, without the field's key.
     fn put(&self, out: &mut Writer);
 
     /// # Errors
-    /// When the field holds no such value.
+    /// If the payload is not a valid value of this type.
     fn take(payload: Payload<'_>) -> Result<Self, Fault>;
 
-    /// What a field that is not there stands for; nothing where it has to be there.
+    /// The default for an absent field; `None` if the field is required.
     fn implied() -> Option<Self> {
         None
     }
 
-    /// Whether it is what an absent field stands for: then it is never written.
+    /// Whether the value is the default, which is omitted from the encoding.
     fn is_implied(&self) -> bool {
         false
     }
 }
 
-/// A field as a type declares it: a value, one that may be missing, or any number of them.
+/// A declared field: a plain, optional or repeated value.
 pub trait Field: Sized {
     fn write(&self, tag: u32, out: &mut Writer);
 
     /// # Errors
-    /// When it is not there and has to be, or holds no such value.
+    /// If a required field is absent, or its value is invalid.
     fn read(tag: u32, fields: &mut Fields<'_>) -> Result<Self, Fault>;
 
-    /// Whether nothing is written for it.
+    /// Whether the field is omitted from the encoding.
     fn is_absent(&self) -> bool;
 }
 
@@ -77,7 +77,7 @@ impl<V: Value> Field for Option<V> {
 }
 
 impl<V: Value> Field for Vec<V> {
-    /// Numbers are packed into one field, anything else has a field each.
+    /// Numbers are packed into one field; other values get one field each.
     fn write(&self, tag: u32, out: &mut Writer) {
         match V::WIRE {
             Wire::Varint if self.is_empty() => {}
@@ -114,7 +114,7 @@ impl<V: Value> Field for Vec<V> {
     }
 }
 
-/// A field that is there whatever it holds.
+/// Writes a field even if it holds the default value.
 pub fn write_present<V: Value>(value: &V, tag: u32, out: &mut Writer) {
     out.key(tag, V::WIRE);
     value.put(out);

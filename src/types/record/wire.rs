@@ -1,10 +1,9 @@
-//! Protobuf's wire format, written in one way and read strictly.
+//! The protobuf wire format, with a canonical encoder and a strict decoder.
 //!
-//! The format has many spellings of one message: fields in any order or twice, numbers with leading zeros, defaults
-//! written out, fields that nobody knows. Here each message has exactly one, and every other one is a fault: equal values
-//! have equal bytes, and what a newer program wrote is never read as something else by an older one. A general library
-//! reads leniently by design, which is right between programs of several makers and wrong between replicas; so only the
-//! primitives are one's.
+//! Protobuf allows many encodings of one message: reordered or repeated fields, padded varints, explicit defaults and
+//! unknown fields. Here each message has exactly one, and any other is a fault. Equal values thus have equal bytes, and
+//! an older release never misreads a newer one's data. General libraries decode leniently, which is wrong between
+//! replicas, so only their primitives are used.
 
 use std::cell::Cell;
 
@@ -13,15 +12,15 @@ use prost::encoding;
 use super::{Schema, bad};
 use crate::Fault;
 
-/// How a value lies on the wire.
+/// A protobuf wire type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Wire {
     Varint = 0,
-    /// A length and as many bytes.
+    /// A length-delimited value.
     Bytes = 2,
 }
 
-/// A message that is being written.
+/// Encodes a message, and tracks the schema that it requires.
 #[derive(Debug)]
 pub struct Writer {
     bytes: Vec<u8>,
@@ -29,12 +28,12 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// One that begins with these bytes.
+    /// Creates a writer that appends to `bytes`.
     pub fn new(bytes: Vec<u8>) -> Self {
         Self { bytes, needs: Schema::FIRST }
     }
 
-    /// The bytes, and the schema of the youngest command or field among them.
+    /// Returns the bytes, and the highest schema that any command or field in them requires.
     pub fn finish(self) -> (Vec<u8>, Schema) {
         (self.bytes, self.needs)
     }
@@ -51,14 +50,14 @@ impl Writer {
         self.varint(u64::from(tag) << 3 | wire as u64);
     }
 
-    /// A length and the bytes.
+    /// Writes `bytes` with a length prefix.
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.varint(bytes.len() as u64);
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// A length and what `write` writes. Most have fewer than 128 bytes, so that the guess of one byte is right; a longer
-    /// one is moved by a byte or two.
+    /// Writes the output of `write` with a length prefix. One byte is reserved for the prefix, because most messages
+    /// are under 128 bytes; a longer message is shifted.
     pub fn nested(&mut self, write: impl FnOnce(&mut Self)) {
         let at = self.bytes.len();
         self.bytes.push(0);
@@ -80,13 +79,13 @@ impl Writer {
     }
 }
 
-/// Takes a number from the front.
+/// Consumes a varint from the start of `bytes`.
 ///
 /// # Errors
-/// When the bytes end in it, or spell it longer than need be.
+/// If the varint is truncated or not minimally encoded.
 #[inline]
 pub fn take_varint(bytes: &mut &[u8]) -> Result<u64, Fault> {
-    // Nearly all tags and lengths.
+    // Nearly all tags and lengths fit in one byte.
     if let [value @ ..0x80, rest @ ..] = *bytes {
         *bytes = rest;
         return Ok(u64::from(*value));
@@ -108,7 +107,7 @@ pub fn push_varint(bytes: &mut Vec<u8>, value: u64) {
     }
 }
 
-/// What a field holds.
+/// The undecoded value of a field.
 #[derive(Clone, Copy, Debug)]
 pub struct Payload<'a> {
     kind: Kind<'a>,
@@ -140,7 +139,7 @@ impl<'a> Payload<'a> {
         }
     }
 
-    /// The message that the bytes are.
+    /// Decodes the payload as a nested message.
     pub fn message<T>(
         &self,
         name: &'static str,
@@ -152,7 +151,7 @@ impl<'a> Payload<'a> {
         Ok(value)
     }
 
-    /// The numbers that the bytes are, one after the other.
+    /// Decodes the payload as packed varints.
     pub fn packed(&self) -> Result<Vec<Payload<'a>>, Fault> {
         let mut bytes = self.bytes()?;
         let mut numbers = Vec::new();
@@ -173,7 +172,7 @@ pub struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// `needs` is raised to the schema of the youngest command or field that is met.
+    /// `needs` is raised to the highest schema that any decoded command or field requires.
     pub fn new(bytes: &'a [u8], name: &'static str, needs: &'a Cell<Schema>) -> Result<Self, Fault> {
         let mut fields = Self { rest: bytes, next: None, name, needs };
         fields.advance()?;
@@ -189,8 +188,8 @@ impl<'a> Fields<'a> {
         self.next.as_ref().map(|(tag, _)| *tag)
     }
 
-    /// The next field, if it has this tag. Fields are asked for in the order of their tags, so one that is passed by is
-    /// one that nobody knows.
+    /// Consumes the next field if it has this tag. Callers request tags in ascending order, so a lower tag is an
+    /// unknown field.
     pub fn take(&mut self, tag: u32) -> Result<Option<Payload<'a>>, Fault> {
         match self.next {
             Some((next, payload)) if next == tag => {
@@ -210,7 +209,7 @@ impl<'a> Fields<'a> {
         Fault(format!("a {} record lacks field {tag}: it is damaged", self.name))
     }
 
-    /// The fault for a field that must not be there.
+    /// The fault for an unexpected field.
     pub fn unknown(&self, tag: u32) -> Fault {
         Fault(format!(
             "a {} record has a field {tag} that this release does not know: run the release that wrote it, \

@@ -163,7 +163,7 @@ async fn a_partial_download_never_spoils_the_file() {
     complete(old, "first");
 }
 
-/// Unmounts the disk at `stick`.
+/// Unmounts the disk at `stick` when dropped.
 struct Mounted<'a>(&'a Shell);
 
 impl Drop for Mounted<'_> {

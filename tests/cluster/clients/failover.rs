@@ -50,7 +50,7 @@ async fn a_login_works_at_every_member_and_outlives_its_node() {
     // A login of an earlier release gains the members with its first command, even one that only reads.
     upgraded.edit_login(|login| login.retain(|key, _| key != "cluster" && key != "version"));
     upgraded.run(&urls[0], &["ls"]).await.expect("listed");
-    // This one was last used before the other two nodes joined.
+    // This login was last used before the other two nodes joined.
     outdated.edit_login(|login| login["cluster"]["members"].as_array_mut().expect("members").truncate(1));
 
     let host = Node::start(|_, _| made()).await;

@@ -55,10 +55,10 @@ async fn the_compose_file_describes_a_cluster_that_needs_no_hand() {
     }
     let (folders, mut command) = secrets.expect("a service makes the secrets");
     let script = command[2].as_str().expect("a script").replace("$$", "$");
-    // The image has that account.
+    // The image has the account `ringmaster`.
     assert!(script.contains("chown -R ringmaster: "), "the secrets stay root's: {script}");
     command[2] = script.replace("chown -R ringmaster: ", "ls ").into();
-    // Each `up` runs it again.
+    // Every `docker compose up` reruns the script.
     folders.run(&command);
     let made = dir.join("volumes/secret/cluster.secret");
     let first = std::fs::read(&made).expect("made");

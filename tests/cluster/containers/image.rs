@@ -1,17 +1,17 @@
-//! What the `Dockerfile` says of a container that runs.
+//! The runtime settings in the `Dockerfile`.
 
 use std::process::{Command, Stdio};
 
 use super::{committed, path};
 use ringmaster_harness::{ServeProcess, until};
 
-/// Its lines that begin so, as the lists that they hold.
+/// Parses the JSON array on the first line that begins with `start`.
 fn command(dockerfile: &str, start: &str) -> Vec<String> {
     let line = dockerfile.lines().find_map(|line| line.strip_prefix(start)).expect("the Dockerfile has it");
     serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"))
 }
 
-/// Without them no HTTPS identity provider is trusted.
+/// Without CA certificates, no HTTPS identity provider is trusted.
 #[test]
 fn the_image_and_the_package_bring_ca_certificates() {
     let dockerfile = committed("Dockerfile");
@@ -31,7 +31,7 @@ async fn a_container_without_a_word_is_a_drive_that_others_reach_and_its_health_
     let first = ports[0].number();
     let here = |word: &String| {
         let moved = [0, 1, 100].iter().fold(word.clone(), |word, above| {
-            // In an address, and in the path by which bash opens one.
+            // Ports occur in addresses and in bash's `/dev/tcp` paths.
             let (there, here) = (7400 + above, first + above);
             word.replace(&format!(":{there}"), &format!(":{here}")).replace(&format!("/{there} "), &format!("/{here} "))
         });
@@ -49,7 +49,7 @@ async fn a_container_without_a_word_is_a_drive_that_others_reach_and_its_health_
     let _server = ServeProcess::start(&mut drive);
     until("the container is healthy", async || healthy()).await;
     let http = ringmaster::trust::http().build().expect("a client");
-    // As from another machine, and not by loopback's own address.
+    // An address other than 127.0.0.1 stands in for remote access.
     let url = format!("http://127.0.0.2:{first}/readyz");
     until("the drive serves", async || http.get(&url).send().await.is_ok_and(|answer| answer.status().is_success()))
         .await;

@@ -113,7 +113,7 @@ async fn the_pods_are_a_cluster() {
     for (name, text) in [("cluster.secret", &*"5a".repeat(32)), ("metrics.token", METRICS_TOKEN)] {
         assert!(page.contains(&format!("--from-literal={name}=")), "docs/operate/install.md makes no {name}");
         fs::write(given.join(name), text).expect("written");
-        // As Kubernetes gives it to the group of a pod.
+        // Kubernetes makes secrets readable by the pod's group.
         fs::set_permissions(given.join(name), fs::Permissions::from_mode(0o440)).expect("set");
     }
     let mut containers = Vec::new();
@@ -126,7 +126,7 @@ async fn the_pods_are_a_cluster() {
     works(cluster, &given.join("cluster.secret"), containers).await;
 }
 
-/// What Kubernetes makes of one pod of a set.
+/// The container that Kubernetes would create for pod `at` of a StatefulSet.
 fn pod(dir: &Path, kustomization: &Value, set: &Value, at: u64) -> Container {
     let (template, service) = (&set["spec"]["template"]["spec"], set["spec"]["serviceName"].as_str().expect("a name"));
     let name = format!("{}-{at}", set["metadata"]["name"].as_str().expect("a name"));

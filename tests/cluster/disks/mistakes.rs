@@ -1,4 +1,4 @@
-//! Wrong lists of disks, and disks that are not where they should be.
+//! Invalid disk lists, and missing or misplaced disks.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, symlink};
@@ -96,7 +96,7 @@ async fn an_unmounted_disk_is_awaited_and_never_initialised() {
     logged(&cluster, "has been used before").await;
     assert!(is_empty(&mount_point), "{:?}", files_below(&mount_point));
 
-    // A new token may be meant for another disk, so it does not say that this one was replaced.
+    // A new token may be meant for another disk, so it does not prove that this disk was replaced.
     cluster.servers[0].kill();
     cluster.renew_token(0);
     cluster.servers[0].start();

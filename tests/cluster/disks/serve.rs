@@ -40,7 +40,7 @@ async fn disks_are_saved_added_and_reloaded() {
     assert!(!home.join("drive/files").exists());
     drop(serving);
 
-    // Another drive, which keeps its first data directory and leaves the foreign disk as it is.
+    // A second `serve` folder keeps its original data directory and leaves the foreign disk unchanged.
     drop(start(home, "other", &["--port", &port]));
     let credentials = fs::read(home.join("a/credentials.json")).unwrap();
     let serving = start(home, "other", &["--disk", "a", "--disk", "c", SHARED]);

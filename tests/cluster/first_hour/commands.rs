@@ -129,7 +129,7 @@ async fn codes_keys_and_links_come_with_their_next_step() {
     run(&format!("link delete {}", links["links"][0]["access_key"].as_str().expect("an ID")), 0);
     assert_eq!(json_of(&cluster, &["link", "--list"]), json!({"links": []}));
 
-    // A lone word is a path, even if it looks like a verb.
+    // A single argument is a path, even if it looks like a subcommand.
     assert!(run("link list", 1).contains("ringmaster link --list"));
     assert!(run("shares list", 1).contains("`ringmaster shares` without"));
     for word in ["list", "ls", "create", "revoke", "help"] {

@@ -82,7 +82,7 @@ async fn browsers_get_a_page_programs_get_bytes_and_creators_see_their_links() {
     let raw = request(&cluster, Method::GET, 0, &format!("{html}&raw=true")).send().await.expect("a response");
     assert_eq!(raw.headers()["content-security-policy"], "sandbox");
 
-    // No preview bypasses a password or a limit, and looking uses nothing up.
+    // A preview neither bypasses a password or limit nor counts as a download.
     let (limited, _) = link("/trip/202.jpg", json!({"downloads": 1})).await;
     let (locked, _) = link("/trip/202.jpg", json!({"password": "secret"})).await;
     for gated in [&limited, &locked] {
@@ -190,7 +190,7 @@ async fn an_upload_link_only_adds_files_and_is_bounded_across_nodes() {
     let (locked, _) = upload_link(json!({"password": "secret"})).await;
     assert_refused(put(&cluster, 0, &format!("{locked}/b"), "x").await, 403, "needs a password");
 
-    // Eighteen uploads of one name race at three nodes for five places.
+    // Eighteen uploads of one name race at three nodes against a limit of five files.
     let (few, _) = upload_link(json!({"max_files": 5})).await;
     let same = format!("{few}/same");
     let responses = join_all((0..18).map(|at| put(&cluster, at % 3, &same, "x"))).await;
@@ -213,7 +213,7 @@ async fn an_upload_link_only_adds_files_and_is_bounded_across_nodes() {
     let full = json!({"max_files": 1000, "max_bytes": (5 << 20) + 10, "files": 2, "bytes": (5 << 20) + 10});
     assert_eq!((&listed["links"][0]["kind"], &listed["links"][0]["uploads"]), (&json!("upload"), &full));
 
-    // Of nine uploads that never end, one is refused; the places are free again when the clients give up.
+    // One of nine stalled uploads is refused. The slots are freed when the clients disconnect.
     let stalled = format!("{link}/stalled");
     let never_ending = || Body::wrap_stream(chunked(1).chain(stream::pending()));
     let uploads = (0..9).map(|_| Box::pin(put(&cluster, 0, &stalled, never_ending())));

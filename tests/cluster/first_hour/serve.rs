@@ -18,7 +18,6 @@ struct Shell {
     launcher: Vec<String>,
 }
 
-/// A command that has ended.
 #[derive(Debug)]
 struct Ended {
     code: i32,

@@ -9,7 +9,7 @@ use super::{Desk, is_device, is_pipe, mode, noise, ran};
 use crate::backup::{restore, unused};
 
 impl Desk {
-    /// All below a folder.
+    /// Lists a folder recursively, including the folder itself.
     fn below(&self, name: &str) -> Vec<PathBuf> {
         let mut found = vec![self.at(name)];
         let mut at = 0;
@@ -46,7 +46,7 @@ async fn a_backup_goes_into_a_folder_and_nothing_else() {
         desk.run(&["verify", "null"]).await.is(1, &["null"]);
         assert!(is_device(&null));
     }
-    // A folder that is there, which everybody may look into, and a link to it.
+    // An existing world-readable folder, and a link to it.
     fs::create_dir(desk.at("real")).expect("made");
     fs::set_permissions(desk.at("real"), fs::Permissions::from_mode(0o755)).expect("set");
     desk.link("linked", "real");
@@ -70,7 +70,7 @@ async fn what_lies_in_a_folder_and_is_no_file_is_not_waited_for() {
     };
     let pipe = |path: &Path| ran(Command::new("mkfifo").arg(path)).expect("made");
 
-    // In the place of a blob: damaged for those who read, and made anew by the next backup.
+    // A pipe in place of a blob counts as damage, and the next backup replaces it.
     instead(&blob, &pipe);
     desk.run(&["verify", "b"]).await.is(1, &["1 errors", "it is a pipe, not a file"]);
     let new = unused(1, 2).await;
@@ -80,7 +80,7 @@ async fn what_lies_in_a_folder_and_is_no_file_is_not_waited_for() {
     desk.run(&["verify", "b"]).await.is(0, &[]);
     assert!(blob.is_file());
 
-    // In the place of what is written: a link is not written through, a pipe not waited for.
+    // A write neither follows a link nor blocks on a pipe at its destination.
     desk.write("outside", "mine");
     for name in ["b/tmp/index", "b/tmp/whole"] {
         instead(&desk.at(name), &|path| std::os::unix::fs::symlink(desk.at("outside"), path).expect("linked"));

@@ -23,7 +23,7 @@ async fn a_device_is_written_into() {
     assert!(fs::symlink_metadata(desk.at("to-null")).expect("there").is_symlink());
     desk.run(&["get", "-f", "/a", "full"]).await.is(1, &["No space left", "hint: free up space"]);
     assert!(is_device(&full));
-    // The download's own standard output, as other programs take it.
+    // `/dev/stdout` works as in other programs.
     let ended = desk.run(&["get", "-f", "/a", "/dev/stdout"]).await;
     ended.is(0, &[]);
     assert_eq!(ended.out, b"bytes");
@@ -39,13 +39,13 @@ async fn a_pipe_is_written_into_and_waits_for_its_reader() {
     desk.run(&["get", "/a", "pipe"]).await.is(1, &["pipe already exists"]);
     let reading = {
         let pipe = pipe.clone();
-        // Not on the runtime's own threads, which it waits for: should nobody write, this never ends.
+        // A plain thread: the runtime waits for its own threads, and this read blocks forever without a writer.
         std::thread::spawn(move || fs::read(pipe).expect("read"))
     };
     desk.run(&["get", "-f", "/a", "pipe"]).await.is(0, &[]);
     assert!(reading.join().expect("no panic") == content);
     assert!(is_pipe(&pipe));
-    // A reader that goes has not all of it, and the command says so.
+    // The command reports a reader that closes early.
     let ended = desk.sh("head -c 10 pipe >/dev/null & \"$R\" get -f /a pipe; code=$?; wait; exit $code").await;
     ended.is(1, &["Broken pipe", "hint: the program that was reading the pipe has exited"]);
     assert!(is_pipe(&pipe));
@@ -102,7 +102,7 @@ async fn a_file_keeps_its_mode_and_a_new_one_has_the_umasks() {
     let desk = Desk::new().await;
     desk.store("/a", "bytes").await;
     let file = desk.write("file", "old");
-    // The right to run as its owner was the old program's.
+    // The set-id bits were granted to the old content, so they are cleared.
     for (before, after) in [(0o600, 0o600), (0o640, 0o640), (0o444, 0o444), (0o777, 0o777), (0o6755, 0o755)] {
         fs::set_permissions(&file, fs::Permissions::from_mode(before)).expect("set");
         desk.run(&["get", "-f", "/a", "file"]).await.is(0, &[]);
@@ -124,7 +124,7 @@ async fn a_file_keeps_its_access_list() {
     let entry =
         |tag: u16, rights: u16, id: u32| [&tag.to_le_bytes()[..], &rights.to_le_bytes(), &id.to_le_bytes()].concat();
     let none = u32::MAX;
-    // The owner and user 1234 may read and write, the file's group may do nothing; and so the mode is 660.
+    // The owner and user 1234 may read and write, and the group has no access. The mode shows the mask, so it is 660.
     let list = [
         &2_u32.to_le_bytes()[..],
         &entry(1, 6, none),
@@ -147,7 +147,7 @@ async fn a_file_keeps_its_access_list() {
     desk.run(&["get", "-f", "/a", "file"]).await.is(0, &[]);
     assert_eq!((mode(&file), read(&file)), (0o660, Ok(list.clone())), "or the group could write");
 
-    // A folder's list for new files is none for a file that had none.
+    // A file without an ACL does not inherit the folder's default ACL.
     fs::set_permissions(&plain, fs::Permissions::from_mode(0o640)).expect("set");
     setxattr(desk.at("below"), "system.posix_acl_default", &list, XattrFlags::empty()).expect("set");
     desk.run(&["get", "-f", "/a", "below/plain"]).await.is(0, &[]);
@@ -169,7 +169,7 @@ async fn a_file_keeps_its_owner_or_is_not_replaced() {
     assert_eq!((found.uid(), found.gid(), mode(&file)), (1234, 1235, 0o640));
     assert_eq!(desk.read("file"), b"bytes");
 
-    // Somebody who may write into the folder, and even into the file, but cannot give it back to its owner.
+    // A user who may write to the folder and the file, but cannot restore the file's owner.
     fs::write(&file, "old").expect("written");
     fs::set_permissions(&file, fs::Permissions::from_mode(0o666)).expect("set");
     let program = desk.at("ringmaster");
@@ -244,7 +244,7 @@ async fn a_full_disk_leaves_what_was_there() {
     ended.is(1, &["No space left on device", "hint: free up space on that disk, or choose another one"]);
     assert_eq!(String::from_utf8_lossy(&ended.out), "x\nold");
     if is_root() {
-        // A disk that cannot be written, and one file of it that can.
+        // A read-only disk, and a bind-mounted file that cannot be replaced.
         let script = "printf old > small/x; mount -o remount,ro small; \"$R\" get -f /big small/x; exit $?";
         let Some(ended) = desk.on_a_small_disk(1024, script).await else { return };
         ended.is(1, &["Read-only file system", "hint: choose a writable location"]);
@@ -264,7 +264,7 @@ async fn what_is_said_to_be_there_outlives_a_power_cut() {
     }
     desk.run(&["mkdir", "/e/f/empty"]).await.is(0, &[]);
     desk.write("content", &content);
-    // From the ioctl on nothing reaches the disk that was not synced (see tests/failover/disks.rs).
+    // After the ioctl, no unsynced data reaches the disk (see tests/failover/disks.rs).
     desk.write(
         "cut.py",
         "import fcntl, os, struct\nfcntl.ioctl(os.open('disk', os.O_RDONLY), 0x8004587D, struct.pack('I', 2))\n",

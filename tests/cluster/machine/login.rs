@@ -20,7 +20,7 @@ impl Desk {
         finish(self.login_command(self.cluster.url(0))).await
     }
 
-    /// Makes way for something else under the name of the file.
+    /// Removes the credentials file and returns its path.
     fn cleared(&self) -> PathBuf {
         let file = self.at(FILE);
         fs::create_dir_all(file.parent().expect("a parent")).expect("made");
@@ -54,7 +54,7 @@ async fn a_linked_file_is_kept_where_it_is() {
 async fn logins_at_the_same_time_are_all_kept() {
     let desk = Desk::new().await;
     let ours = desk.cluster.url(0);
-    // Nobody is at the second address; it makes another list of nodes, and so another login.
+    // Nothing listens at the second address. It only makes the node list, and so the login, distinct.
     let urls: Vec<String> = (1..=8).map(|port| format!("{ours},http://127.0.0.1:{port}")).collect();
     let logins = urls.iter().map(|urls| finish(desk.login_command(urls)));
     for ended in futures_util::future::join_all(logins).await {
@@ -83,7 +83,7 @@ async fn what_is_no_file_is_refused_before_anything_is_asked() {
     fs::create_dir(&file).expect("made");
     desk.login().await.is(1, &["it is a directory, not a file"]);
     fs::remove_dir(&file).expect("removed");
-    // Others who read it do not wait either.
+    // Other commands do not block on the pipe either.
     drop(desk.pipe(FILE));
     let mut ls = desk.ringmaster(&["ls"]);
     ls.env_remove("RINGMASTER_TOKEN");

@@ -22,7 +22,7 @@ async fn what_can_be_read_but_once_is_stored_whole() {
     let pipe = desk.pipe("pipe");
     let writing = {
         let content = content.clone();
-        // Not on the runtime's own threads, which it waits for: should nobody read, this never ends.
+        // A plain thread: the runtime waits for its own threads, and this write blocks forever without a reader.
         std::thread::spawn(move || fs::write(pipe, content).expect("written"))
     };
     desk.run(&["put", "pipe", "/pipe"]).await.is(0, &[]);
@@ -38,7 +38,7 @@ async fn what_can_be_read_but_once_is_stored_whole() {
     assert!(desk.stored("/pipe").await == content);
     desk.run(&["put", "/dev/null", "/empty"]).await.is(0, &[]);
     assert_eq!(desk.stored("/empty").await, b"");
-    // A little of it needs no disk.
+    // Small input needs no temporary file.
     desk.sh("printf little | TMPDIR=/nowhere \"$R\" put - /little").await.is(0, &[]);
     assert_eq!(desk.stored("/little").await, b"little");
     let much = desk.sh("TMPDIR=/nowhere \"$R\" put - /much < content").await;
@@ -61,7 +61,7 @@ async fn what_is_kept_leaves_room_for_others() {
 #[tokio::test(flavor = "multi_thread")]
 async fn files_without_a_true_size_are_stored_whole() {
     let desk = Desk::new().await;
-    // The first say that they have no bytes, the second that they have a page of them.
+    // Files in /proc report a size of zero, and those in /sys a size of one page.
     let known =
         ["/proc/version", "/proc/filesystems", "/sys/kernel/mm/transparent_hugepage/enabled", "/sys/kernel/profiling"];
     let found: Vec<_> = known.iter().filter(|name| fs::read(name).is_ok_and(|bytes| !bytes.is_empty())).collect();
@@ -115,7 +115,7 @@ impl Drop for Detach {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_file_that_is_being_written_is_refused() {
     let desk = Desk::new().await;
-    // Large enough that the other one gets to write while it is read.
+    // Large enough for the other thread to append during the upload.
     let path = desk.write("log", noise(32 << 20));
     let stop = Arc::new(AtomicBool::new(false));
     let writing = {
@@ -175,7 +175,7 @@ async fn what_may_not_be_read_is_told_and_the_rest_stored() {
     fs::set_permissions(&shut, fs::Permissions::from_mode(0o000)).expect("set");
     let mut command = desk.ringmaster(&[]);
     if is_root() {
-        // Who may read everything.
+        // Root can read everything, so the command runs as another user.
         let program = desk.at("ringmaster");
         fs::copy(env!("CARGO_BIN_EXE_ringmaster"), &program).expect("copied to where everybody can run it");
         command = desk.command(&program);
@@ -186,9 +186,10 @@ async fn what_may_not_be_read_is_told_and_the_rest_stored() {
     assert!(desk.is_stored("/t/open").await && !desk.is_stored("/t/shut").await);
 }
 
-/// Passes on what a client says to a node, with one bit another way. It does not let the client find the node itself.
+/// Starts a proxy to `node` that flips one bit of the client's data. It blocks `GET /cluster`, so that the client
+/// cannot bypass it.
 async fn damaging(node: &str) -> String {
-    /// In a connection's bytes: within the body of what is stored.
+    /// An offset in the connection that falls within the uploaded body.
     const AT: usize = 200_000;
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
@@ -230,7 +231,7 @@ async fn what_is_damaged_on_its_way_is_noticed() {
         finish(command).await.is(1, &["does not match the declared checksum", "hint: try again"]);
         assert!(!desk.is_stored("/a").await, "nothing is stored");
     }
-    // More than what is read twice.
+    // A file above the size up to which the CLI reads files twice.
     let large = fs::File::create(desk.at("large")).expect("made");
     large.set_len((64 << 20) + 1).expect("set");
     let mut command = desk.ringmaster(&["put", "large", "/large"]);
@@ -241,7 +242,7 @@ async fn what_is_damaged_on_its_way_is_noticed() {
     assert_eq!(stat["version"], 2);
 }
 
-/// Somebody looks on: `script` gives the command a terminal.
+/// `script` gives the command a terminal.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_terminal_shows_how_far_a_large_file_is() {
     let desk = Desk::new().await;

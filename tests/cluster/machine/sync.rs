@@ -1,4 +1,4 @@
-//! `sync` beside what is no file, on both sides.
+//! `sync` with links and special files, in both directions.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ async fn what_is_no_file_is_neither_sent_nor_deleted() {
     ended.is(0, &["skipped t/link: it is a link", "skipped t/out", "skipped t/pipe: it is a pipe"]);
     assert_eq!(String::from_utf8_lossy(&ended.out), "sent a\nsent 1 file (5 B), 0 unchanged, deleted 0\n");
 
-    // Nothing of that is in the cluster, and it stays all the same.
+    // These entries are not in the cluster, but `--delete` leaves them.
     let ended = desk.run(&["sync", ":/t", "t", "--delete"]).await;
     ended.is(0, &["not deleting t/link", "not deleting t/out", "not deleting t/pipe"]);
     assert!(is_pipe(&desk.at("t/pipe")) && desk.at("secret/b").exists());
@@ -41,7 +41,7 @@ async fn nothing_is_written_through_what_is_no_file() {
         (desk.read("mine"), desk.read("elsewhere/b"), desk.read("t/c")),
         (b"mine".into(), b"mine".into(), b"new".into())
     );
-    // A link to a directory that is named is as the directory.
+    // A link given as the argument is followed.
     desk.link("named", "elsewhere");
     desk.run(&["sync", ":/t/d", "named"]).await.is(0, &[]);
     assert_eq!(desk.read("elsewhere/b"), b"new");

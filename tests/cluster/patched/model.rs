@@ -1,4 +1,4 @@
-//! A file in a cluster beside the bytes that it must have.
+//! A file in the cluster together with its expected content.
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};

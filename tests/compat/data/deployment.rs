@@ -25,7 +25,7 @@ pub(super) struct Deployment {
 
 impl Deployment {
     pub(super) fn unpack(release: &Release, name: &str, fixture: &Fixture) -> Self {
-        // The distances stay, because a default metrics port is derived from another port.
+        // The offsets between ports are preserved, because a default metrics port is derived from another port.
         let offsets: Vec<u16> = fixture.ports.iter().map(|port| port - fixture.ports[0]).collect();
         let ports = fixture.ports.iter().copied().zip(Port::take_all(&offsets)).collect();
         let deployment =
@@ -34,7 +34,7 @@ impl Deployment {
         deployment
     }
 
-    /// Changes the addresses in configuration files and CLI logins, as an operator does who moves a cluster.
+    /// Changes the addresses in configuration files and CLI logins, as an operator would when moving a cluster.
     pub(super) fn rewrite_ports(&self, folder: &Path) {
         let has_addresses = |file: &PathBuf| {
             file.extension().is_some_and(|extension| extension == "toml")

@@ -203,7 +203,7 @@ fn upgrade_can_be_interrupted_at_any_point_and_repeated() {
     let expected = finish(done.path());
     assert_eq!(finish(done.path()), expected);
 
-    // Killed after more and more time, until a run gets through.
+    // Kills the upgrade after increasing delays, until a run completes.
     let killed = release.unpack("cluster");
     for delay in (0..16).map(|step| Duration::from_millis(1 << step)) {
         let mut run =

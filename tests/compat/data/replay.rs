@@ -56,7 +56,7 @@ impl<'a> Session<'a> {
         assert!(found.is_empty(), "the data of release {} reads differently:\n{}", release.commit, found.join("\n"));
     }
 
-    /// The response in the form of [`Check::expect`].
+    /// The response in the form of a recorded request's `expect` field.
     async fn respond(&mut self, check: &Check) -> Value {
         let method = check.method.parse().expect("an HTTP method");
         let mut request = self.request(method, &check.path, check.user.as_deref()).await;

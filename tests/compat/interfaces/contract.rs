@@ -9,10 +9,10 @@ use crate::release::Release;
 /// The facts about an interface that existing clients depend on.
 #[derive(Default)]
 pub(super) struct Contract {
-    /// What a client may use. Entries may be added, but not removed or changed.
+    /// Features that a client may use. Entries may be added, but not removed or changed.
     offers: BTreeMap<String, Value>,
-    /// What a client must comply with, by scope and name. Entries may be removed or relaxed. They may be added only in
-    /// a new scope, which no existing client uses.
+    /// Constraints that a client must meet, by scope and name. Entries may be removed or relaxed. They may be added
+    /// only in a new scope, which no existing client uses.
     demands: BTreeMap<(String, String), Demand>,
 }
 

@@ -47,7 +47,7 @@ impl<'a> Walker<'a> {
 
     fn operation(&mut self, name: &str, operation: &'a Value, shared_parameters: &'a Value) {
         self.contract.offers(name);
-        // Generated clients name their methods after it.
+        // Generated clients name their methods after `operationId`.
         self.contract.offers_value(name, "operationId", &operation["operationId"]);
         let security = operation.get("security").unwrap_or(&self.document["security"]);
         for (scheme, _) in elements(security).flat_map(fields) {

@@ -1,5 +1,5 @@
-//! `docs/openapi.json` and `docs/use/http-api.md` against the code: every call and every error code is in both, nothing else is,
-//! and the shapes are those that the program reads and writes.
+//! Checks that `docs/openapi.json` and `docs/use/http-api.md` list exactly the code's routes and error codes, and that
+//! the schemas match its types.
 
 mod reading;
 mod requests;
@@ -16,10 +16,10 @@ use serde_json::Value;
 use reading::{Call, document, operations, page, source};
 use schema::{Shapes, texts};
 
-/// What file servers alone call of a directory node: on the page, and not in the document.
+/// Routes that only file servers call. They are in the manual, but not in the OpenAPI document.
 const OF_FILE_SERVERS: [&str; 5] = ["/join", "/register", "/heartbeat", "/inventory", "/inventory/sum"];
 
-/// The calls of a directory node, HEAD left out: it is wherever GET is.
+/// The routes of a directory node, without HEAD, which accompanies every GET.
 fn routed() -> BTreeSet<Call> {
     let calls = doors::http::calls().into_iter().chain(doors::members::calls());
     calls
@@ -60,7 +60,7 @@ fn the_page_has_every_call_and_no_other() {
     let inner: BTreeSet<&str> = inner.map(|row| row.call.path.as_str()).collect();
     assert_eq!(inner, BTreeSet::from(OF_FILE_SERVERS), "of the calls between the parts of a cluster");
 
-    // What a file server answers is read from its router's source.
+    // A file server's routes are read from its router's source.
     let mut real = BTreeSet::new();
     let router = source("src/fileserver/http/mod.rs");
     for route in router.split(".route(\"").skip(1) {
@@ -102,7 +102,7 @@ fn page_and_document_agree_on_who_may_call_and_under_a_key() {
         if row.takes_key != takes_key {
             wrong.push(format!("{:?}: is it sent under a key or not?", row.call));
         }
-        // Who reads the operation id of a request makes it repeatable; its refusals are the other half.
+        // A route that accepts an idempotency key must also document the `key_reused` error.
         if takes_key != operation["responses"]["422"]["description"].as_str().unwrap_or("").contains("key_reused") {
             wrong.push(format!("{:?}: a key goes with `idempotency_key_reused`", row.call));
         }
@@ -179,7 +179,7 @@ fn the_document_is_whole() {
             assert!(scheme.as_object().expect("a scheme").keys().all(|name| schemes.get(name).is_some()), "{call:?}");
             assert!(answers.contains_key("401"), "{call:?}: not everybody may");
         }
-        // An example is what the call takes.
+        // Each example must match its request schema.
         let body = &operation["requestBody"]["content"]["application/json"];
         if !body.is_null() {
             let problems = schema::misfits(&document, &body["schema"], &body["example"], "example");

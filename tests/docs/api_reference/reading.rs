@@ -1,4 +1,4 @@
-//! The document and the page, as far as they are compared.
+//! Parses the routes in the OpenAPI document and in the manual.
 
 use std::path::Path;
 
@@ -34,7 +34,7 @@ pub(crate) fn operations(document: &Value) -> Vec<(Call, &Value)> {
     each.collect()
 }
 
-/// A call in one of the page's tables.
+/// A route in one of the tables of `docs/use/http-api.md`.
 pub(crate) struct Row {
     pub(crate) call: Call,
     pub(crate) whose: String,
@@ -43,7 +43,8 @@ pub(crate) struct Row {
     pub(crate) is_internal: bool,
 }
 
-/// The calls of the page. Those of users read `call | who | K | does`, those between the parts `call | of | is for`.
+/// The routes in the manual. Public rows have the columns route, callers, `K` (idempotency key) and description.
+/// Internal rows have route, service and purpose.
 pub(crate) fn page() -> Vec<Row> {
     let page = source("docs/use/http-api.md");
     let (open, internal) = page.split_once("\n## Internal calls\n").expect("the page has the calls between the parts");
@@ -66,7 +67,7 @@ pub(crate) fn page() -> Vec<Row> {
     rows
 }
 
-/// The rows of a text's tables.
+/// The cells of each Markdown table row in `text`.
 pub(crate) fn cells(text: &str) -> Vec<Vec<String>> {
     let rows = text.lines().filter_map(|line| line.strip_prefix("| ")?.strip_suffix(" |"));
     rows.map(|row| row.split('|').map(|cell| cell.trim().to_owned()).collect()).collect()

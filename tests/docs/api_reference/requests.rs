@@ -1,5 +1,5 @@
-//! What the program reads, each with all of its fields. They are written out, so that a new field does not compile
-//! before it is here, and is not accepted here before it is in the document.
+//! An example of each request type. All fields are spelled out, so a new field fails to compile until it is added here,
+//! and then fails the test until it is documented.
 
 use ringmaster::protocol::{
     accounts, admin, api, groups, keys, properties, restore, retention, sharing, uploads, versions,
@@ -88,7 +88,7 @@ fn of_accounts(shapes: &mut Shapes<'_>) {
         ("backup".to_owned(), sharing::SharePermission::Write, some("2027-01-01T00:00:00Z"));
     let (inside, cursor, download) = (some("/a"), some("b"), some("a.zip"));
     let mut query = serde_json::json!(keys::LinkQuery { path: inside, cursor, download });
-    // The handler reads this one separately, because `LinkQuery` cannot gain fields.
+    // The handler reads `raw` separately, because `LinkQuery` cannot gain fields.
     query["raw"] = true.into();
     shapes.query("/link/{link}", "get", &query);
     let (password, downloads) = (some("horse"), Some(3));

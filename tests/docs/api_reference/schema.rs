@@ -1,4 +1,4 @@
-//! As much of JSON Schema as the document uses, and the comparison of a type with its schema.
+//! Compares Rust types with their schemas, using the subset of JSON Schema that the OpenAPI document needs.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ pub(crate) fn references(value: &Value, into: &mut BTreeSet<String>) {
     }
 }
 
-/// Where a value is not as its schema says. A field that the schema does not have is one such place.
+/// Lists the violations of `schema` by `value`, including undocumented fields.
 pub(crate) fn misfits(document: &Value, schema: &Value, value: &Value, at: &str) -> Vec<String> {
     if let Some(reference) = schema["$ref"].as_str() {
         let target = document.pointer(reference.trim_start_matches('#'));
@@ -72,7 +72,7 @@ pub(crate) fn misfits(document: &Value, schema: &Value, value: &Value, at: &str)
     found
 }
 
-/// The document's schemas, and which of them were compared with a type.
+/// Compares types with the document's schemas, and tracks which schemas were covered.
 pub(crate) struct Shapes<'a> {
     document: &'a Value,
     compared: BTreeSet<String>,
@@ -89,7 +89,7 @@ impl<'a> Shapes<'a> {
         &self.document["components"]["schemas"][name]
     }
 
-    /// A value fits, and has every field of its schema.
+    /// Checks that a value matches its schema and has every documented field.
     fn fills(&mut self, name: &str, full: &impl Serialize) -> Map<String, Value> {
         let schema = self.schema(name);
         let value = serde_json::to_value(full).expect("it serializes");
@@ -103,7 +103,7 @@ impl<'a> Shapes<'a> {
         fields
     }
 
-    /// What the program answers: with everything in it, and with as little as there can be.
+    /// Checks a response type, given examples with all fields and with the fewest possible.
     pub(crate) fn answer<T: Serialize>(&mut self, name: &str, full: &T, bare: &T) {
         self.fills(name, full);
         let bare = serde_json::to_value(bare).expect("it serializes");
@@ -111,8 +111,7 @@ impl<'a> Shapes<'a> {
         self.problems.extend(misfits(self.document, schema, &bare, name));
     }
 
-    /// What the program reads: a field is required where it cannot be left out, and others are refused where the schema
-    /// says so.
+    /// Checks a request type. The schema must agree with serde on required fields and on rejecting unknown fields.
     pub(crate) fn request<T: Serialize + DeserializeOwned>(&mut self, name: &str, full: &T) {
         let fields = self.fills(name, full);
         let schema = self.schema(name);
@@ -132,7 +131,7 @@ impl<'a> Shapes<'a> {
         }
     }
 
-    /// The words of an enumeration, which serde tells to whoever sends another.
+    /// Checks an enum's variants, which are read from serde's error for an unknown variant.
     pub(crate) fn words<T: DeserializeOwned + std::fmt::Debug>(&mut self, name: &str) {
         let error = serde_json::from_value::<T>(json!("not a word")).expect_err("no such word").to_string();
         let known: Vec<&str> = error.split("expected").nth(1).unwrap_or("").split('`').skip(1).step_by(2).collect();
@@ -142,7 +141,7 @@ impl<'a> Shapes<'a> {
         }
     }
 
-    /// The parameters of a query.
+    /// Checks a route's query parameters.
     pub(crate) fn query(&mut self, path: &str, method: &str, full: &impl Serialize) {
         let value = serde_json::to_value(full).expect("it serializes");
         let fields: BTreeSet<&str> = value.as_object().into_iter().flat_map(Map::keys).map(String::as_str).collect();
@@ -163,7 +162,7 @@ impl<'a> Shapes<'a> {
     #[track_caller]
     pub(crate) fn finish(self) {
         assert!(self.problems.is_empty(), "{}", self.problems.join("\n"));
-        // These are values of one field, of no type of their own.
+        // These schemas describe single fields and have no Rust type.
         let plain = ["FileId", "Path", "Owner"];
         let schemas = self.document["components"]["schemas"].as_object().expect("schemas").keys();
         let left: Vec<_> =

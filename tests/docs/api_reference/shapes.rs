@@ -1,4 +1,4 @@
-//! What the program answers, each with all of its fields and with as few as there can be: written out as in `requests`.
+//! A full and a minimal example of each response type, spelled out as in `requests`.
 
 use ringmaster::protocol::problem::{Code, Problem};
 use ringmaster::protocol::{accounts, api, groups, keys, properties, retention, sharing, uploads, versions};

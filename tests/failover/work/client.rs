@@ -1,4 +1,4 @@
-//! One client: what it chooses to do, how it asks, and what it writes down.
+//! A REST client of the workload, which chooses, sends and records random operations.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,34 +19,33 @@ use ringmaster_harness::{noise, sha256};
 
 use super::{CLIENTS_IN_A_GROUP, EXTENT, MOST_PLACES, Shared};
 
-/// Times to live of locks, in milliseconds. Some run out by themselves.
+/// Lock lifetimes in milliseconds, short enough that some locks expire.
 const TTLS: [u64; 4] = [1_000, 1_000, 1_500, 3_000];
-/// How often an impatient client repeats a change of unknown outcome under its key, where it does.
+/// Maximum retries when an impatient client repeats a change of unknown outcome with the same idempotency key.
 const REPEATS: usize = 10;
 const BETWEEN_REPEATS: Duration = Duration::from_millis(200);
-/// In what the client says of a refusal that came after an attempt of unknown outcome.
+/// Part of the client's error message for a rejection that follows an attempt of unknown outcome.
 const AND_THEN: &str = "may have made the change; the last attempt failed:";
-/// Contents are shorter than this.
 const SMALL: usize = 3_000;
-/// One in so many is large: its body is streamed through followers, and held back where it is sent again.
+/// One file in this many is large: its body is streamed through followers, and withheld on a retry.
 const SMALL_TO_LARGE: u64 = 20;
 const LEAST_LARGE: usize = 200_000;
 const MOST_LARGE: usize = 400_000;
-/// And one in so many of these has several extents.
+/// One large file in this many has several extents.
 const LARGE_TO_MANY: u64 = 10;
 
 pub(super) struct Client {
     number: usize,
     group: usize,
     shared: Arc<Shared>,
-    /// One that knows all nodes; or of an impatient client one for each node.
+    /// A patient client has one handle for all nodes, and an impatient client one per node.
     directories: Vec<Directory>,
     patient: bool,
     dice: Dice,
     made: u64,
-    /// What it saw last of each file.
+    /// The last observed state of each file, by place and slot.
     seen: HashMap<(u32, usize), Seen>,
-    /// The locks that it holds, or held.
+    /// The locks that this client has taken. They may have expired.
     held: HashMap<(u32, usize), Token>,
 }
 
@@ -56,7 +55,7 @@ struct Token {
     text: String,
 }
 
-/// What goes with a request beside what the history says of it.
+/// The parts of a request that the history does not record.
 #[derive(Clone, Default)]
 pub(super) struct Load {
     bytes: Bytes,
@@ -65,9 +64,9 @@ pub(super) struct Load {
 
 pub(super) struct Answered {
     pub(super) outcome: Outcome,
-    /// The token of a lock that was given.
+    /// The token of a granted lock.
     token: Option<String>,
-    /// Why it failed, other than by design.
+    /// The error message, unless the request succeeded or got an expected rejection.
     pub(super) failure: Option<String>,
 }
 
@@ -108,7 +107,7 @@ impl Client {
         self.shared.record.add(Op { client, place, act, invoked, returned, outcome });
     }
 
-    /// The group's place; at times one that it has left, where nothing may have been lost either.
+    /// The group's current place, or occasionally a recent one, to check that it has lost nothing.
     fn place(&mut self) -> u32 {
         let place = self.shared.place(self.group);
         let number = place % MOST_PLACES;
@@ -118,7 +117,7 @@ impl Client {
         place
     }
 
-    /// Asks until there is an answer, as this kind of client does.
+    /// Sends a request with the retry policy of this kind of client.
     async fn insist(&mut self, place: u32, act: &Act, load: &Load) -> Answered {
         if self.patient {
             return ask(&self.shared, &self.directories[0], place, act, Some(load)).await;
@@ -129,7 +128,7 @@ impl Client {
             for _ in 0..REPEATS {
                 tokio::time::sleep(BETWEEN_REPEATS).await;
                 let again = self.ask_somebody(place, act, load, &key).await;
-                // That this attempt did nothing does not say that the first one did nothing.
+                // A retry without effect does not prove that the first attempt had none.
                 if !matches!(again.outcome, Outcome::Unknown | Outcome::NotDone) {
                     answered = again;
                     break;
@@ -153,7 +152,7 @@ impl Client {
         ask(&self.shared, &directory, place, act, Some(load)).await
     }
 
-    /// Writes down what came of it, but for the history.
+    /// Updates the counters and the client's view of files and locks. The caller records the history.
     fn note(&mut self, place: u32, act: &Act, answered: &Answered) {
         let shared = Arc::clone(&self.shared);
         match &answered.outcome {
@@ -176,7 +175,7 @@ impl Client {
                 self.seen.insert((place, *slot), *seen);
             }
             (Act::Write { slot, .. }, Outcome::Refused(Refusal::Exists)) => {
-                // Something is there; it is not known what.
+                // The file exists, in an unknown version.
                 self.seen.entry((place, *slot)).or_insert(Seen { id: 0, version: 0, tag: 0 });
             }
             (
@@ -197,7 +196,7 @@ impl Client {
             _ => false,
         };
         self.held.retain(|_, token| !spent(token));
-        // Of places that were left long ago nothing needs to be known.
+        // Bounds the memory used for old places.
         if self.seen.len() > 200 {
             self.seen.clear();
             self.held.clear();
@@ -234,7 +233,7 @@ impl Client {
                 Act::Move { from: slot, to, token: held.as_ref().map(|token| token.fence) }
             }
             (89..91, Some(token)) => Act::Renew { token: token.fence, ttl: self.ttl() },
-            // Some are left to run out.
+            // Some locks are left to expire.
             (91..98, Some(token)) => Act::Unlock { token: token.fence },
             (89..93, None) => Act::Lock { slot, ttl: self.ttl() },
             _ => Act::Read { slot },
@@ -246,7 +245,7 @@ impl Client {
         TTLS[self.dice.pick(TTLS.len())] * 1_000
     }
 
-    /// A file where none is believed to be, a new version where one is; and at times the other way round.
+    /// Creates the file if it was last seen absent, and otherwise updates it. One time in eight it does the opposite.
     fn store(&mut self, slot: usize, seen: Option<Seen>, held: Option<Token>) -> (Act, Load) {
         let (bytes, tag) = content(&mut self.dice, &self.shared, self.number, self.made);
         let surprise = self.dice.below(8) == 0;
@@ -261,7 +260,7 @@ impl Client {
     }
 }
 
-/// Bytes that no other change stores. They are kept for as long as the request takes.
+/// Generates content that is unique to this change, and its tag.
 pub(super) fn content(dice: &mut Dice, shared: &Shared, number: usize, made: u64) -> (Bytes, Tag) {
     let mut bytes = format!("{} {number} {made}\n", shared.root).into_bytes();
     let length = match dice.below(SMALL_TO_LARGE) {
@@ -274,7 +273,7 @@ pub(super) fn content(dice: &mut Dice, shared: &Shared, number: usize, made: u64
     (bytes.into(), tag)
 }
 
-/// One request with the client that the command line has.
+/// Sends one request with the CLI's client library.
 pub(super) async fn ask(
     shared: &Shared,
     directory: &Directory,
@@ -373,7 +372,7 @@ async fn perform(
     })
 }
 
-/// What a failure says of the change, and whether it was none by design.
+/// Maps an error to an outcome, with a message unless the error is expected.
 fn failed(shared: &Shared, place: u32, act: &Act, error: &ClientError) -> (Outcome, Option<String>) {
     let told = Some(error.to_string());
     let not_foreseen = |why: &str| shared.wrong.lock().push(format!("{act:?} in place {place} got {why}"));
@@ -382,10 +381,10 @@ fn failed(shared: &Shared, place: u32, act: &Act, error: &ClientError) -> (Outco
             Some(Code::NotFound) => (Outcome::Refused(Refusal::NotFound), None),
             Some(Code::AlreadyExists) => (Outcome::Refused(Refusal::Exists), None),
             Some(Code::Locked) => (Outcome::Refused(Refusal::Locked), None),
-            // Of a read: the file was replaced while it was read.
+            // For a read, a conflict means that the file was replaced meanwhile.
             Some(Code::VersionConflict) if act.changes() => (Outcome::Refused(Refusal::Conflict), None),
             Some(Code::VersionConflict) => (Outcome::NotDone, None),
-            // No request of ours is to be refused in another way, whatever dies meanwhile.
+            // Any other rejection is a violation, regardless of faults.
             _ => {
                 not_foreseen(&format!("{} {}: {error}", problem.status, problem.code));
                 (if problem.status >= 500 { Outcome::Unknown } else { Outcome::NotDone }, told)
@@ -393,7 +392,7 @@ fn failed(shared: &Shared, place: u32, act: &Act, error: &ClientError) -> (Outco
         },
         ErrorKind::Unavailable => (Outcome::NotDone, told),
         ErrorKind::OutcomeUnknown { .. } => {
-            // Such a refusal after an attempt of unknown outcome.
+            // An unexpected rejection after an attempt of unknown outcome.
             if error.to_string().contains(AND_THEN) {
                 not_foreseen(&error.to_string());
             }
@@ -416,14 +415,14 @@ fn seen(stat: &Stat) -> Seen {
     Seen { id: stat.file_id, version: stat.version.expect("a file has a version"), tag }
 }
 
-/// The file's id and its version, where it is an entity tag of ours.
+/// Parses a REST or WebDAV ETag into the file's id and version.
 pub(super) fn parse_etag(etag: &str) -> Option<(u64, u64)> {
     let (id, version) = etag.trim_matches('"').split_once('-')?;
-    // One of S3 is longer than any id.
+    // The MD5 in an S3 ETag is longer than any id.
     Some((id.parse().ok().filter(|_| id.len() < 32)?, version.parse().ok()?))
 }
 
-/// The first eight bytes of a digest in hexadecimal digits.
+/// The first eight bytes of a hexadecimal digest.
 pub(super) fn tag_of(sha256: &str) -> Tag {
     sha256.get(..16).and_then(|digits| Tag::from_str_radix(digits, 16).ok()).expect("64 hexadecimal digits")
 }

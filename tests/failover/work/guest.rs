@@ -1,5 +1,5 @@
-//! A client that comes by WebDAV and by S3, as tools do: it asks one node once, replaces whatever is there, and has no name
-//! for its changes. Half of its requests go by each of the two doors.
+//! A workload client that uses WebDAV and S3 like ordinary tools: one attempt at one node, unconditional overwrites and
+//! no idempotency keys. Reads and writes are split evenly between the two APIs.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,11 +16,11 @@ use ringmaster_harness::{Cluster, sha256};
 use super::Shared;
 use super::client::{content, parse_etag, tag_of};
 
-/// Somebody who goes on alone after that.
+/// After this time the client gives up, and the outcome is unknown.
 const PATIENCE: Duration = Duration::from_secs(2);
 const SIGNED_FOR: Duration = Duration::from_mins(5);
 
-/// Both doors of one node.
+/// The WebDAV and S3 endpoints of one node.
 #[derive(Clone)]
 struct Doors {
     dav: String,
@@ -39,7 +39,7 @@ pub(super) struct Guest {
 }
 
 impl Guest {
-    /// `number` is not that of any other client.
+    /// `number` must be unique among all clients.
     pub(super) fn new(number: usize, group: usize, shared: &Arc<Shared>, cluster: &Cluster, key: &Credentials) -> Self {
         let running = (0..cluster.nodes.len()).filter(|node| cluster.nodes[*node].is_started());
         let doors = |node: usize| Doors {
@@ -78,7 +78,7 @@ impl Guest {
         let doors = &self.nodes[self.dice.pick(self.nodes.len())];
         let path = self.shared.path(place, slot);
         let path = path.strip_prefix(&self.shared.root).expect("it is below the root").trim_start_matches('/');
-        // A deletion by S3 does not say whether something was there.
+        // An S3 deletion does not report whether the object existed.
         let by_s3 = self.dice.below(2) == 0 && !matches!(act, Act::Delete { .. });
         let request = match (&act, by_s3) {
             (Act::Put { .. }, true) => {
@@ -109,7 +109,7 @@ impl Guest {
         let etag = answer.headers().get("etag").and_then(|etag| parse_etag(etag.to_str().ok()?));
         let Ok(body) = answer.bytes().await else { return Outcome::Unknown };
         match (act, status) {
-            // WebDAV tells which version it is, and S3 has tags of its own.
+            // A WebDAV ETag contains the version, but an S3 ETag does not.
             (Act::Read { .. }, StatusCode::OK) => {
                 let tag = tag_of(&sha256(&body));
                 etag.map_or(Outcome::Bytes(tag), |(id, version)| Outcome::File(Seen { id, version, tag }))
@@ -121,7 +121,7 @@ impl Guest {
             (_, StatusCode::NOT_FOUND) => Outcome::Refused(Refusal::NotFound),
             // A locked object is forbidden in S3.
             (_, StatusCode::LOCKED | StatusCode::FORBIDDEN) => Outcome::Refused(Refusal::Locked),
-            // WebDAV makes no directory for a file.
+            // WebDAV does not create missing parent directories.
             (Act::Put { .. }, StatusCode::CONFLICT) => Outcome::NotDone,
             (_, status) if status.is_server_error() => Outcome::Unknown,
             (_, status) => {

@@ -1,4 +1,4 @@
-//! The last look: every file through every running node, as requests of the history like any other.
+//! Reads every file through every running node after a run, and adds those reads to the history.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,13 +14,13 @@ use ringmaster_harness::Cluster;
 use super::client::{Answered, ask};
 use super::{MOST_PLACES, Shared};
 
-/// The client numbers of the nodes' readers begin here.
+/// The history's client number for reads through the first node.
 const READERS: u32 = 1_000;
 /// How many places are read at once through one node.
 const AT_ONCE: usize = 8;
-/// How often a file is looked at that is replaced under its reader.
+/// Maximum attempts to read a file that is replaced during the read.
 const LAST_LOOKS: usize = 5;
-/// Nobody waits for more than these: each takes as long as the command line would try.
+/// The inspection stops after this many failures, because each takes the CLI's full retry time.
 const ENOUGH_LOST: usize = 4;
 const REPLACED: &str = "it was replaced while it was read";
 
@@ -69,7 +69,7 @@ pub(super) fn look_through(shared: &Arc<Shared>, cluster: &Cluster, node: usize)
     })
 }
 
-/// A client of one node alone.
+/// A client that uses only this node.
 fn through(cluster: &Cluster, node: usize) -> Directory {
     let url: url::Url = cluster.nodes[node].url.parse().expect("a url");
     let all = Directory::new(vec![url.clone()], Some(cluster.admin.token.clone())).expect("a client");
@@ -80,8 +80,8 @@ fn looks() -> impl Iterator<Item = Act> {
     std::iter::once(Act::List).chain((0..SLOTS).map(|slot| Act::Read { slot }))
 }
 
-/// Nobody changes anything any more, so whatever cannot be read is lost. What clients left that gave up may still be done
-/// under a reader: that is read once more.
+/// The clients have stopped, so an unreadable file is lost. An abandoned request may still replace a file during the
+/// read, which is then retried.
 async fn last_look(shared: &Shared, directory: &Directory, node: usize, place: u32, act: &Act) -> Option<String> {
     let mut cause = None;
     for _ in 0..LAST_LOOKS {
@@ -93,7 +93,7 @@ async fn last_look(shared: &Shared, directory: &Directory, node: usize, place: u
     cause
 }
 
-/// One request. Why it brought nothing, where it did.
+/// Sends and records one request. Returns the cause if it had no definite result.
 async fn look(shared: &Shared, directory: &Directory, node: usize, place: u32, act: &Act) -> Option<String> {
     let invoked = shared.record.now();
     let Answered { outcome, failure, .. } = ask(shared, directory, place, act, None).await;

@@ -1,4 +1,4 @@
-//! What came of a run.
+//! The results of a workload: violations, failed requests and outages.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -8,26 +8,26 @@ use crate::history::Moment;
 
 pub(crate) struct Report {
     pub(crate) violations: Vec<String>,
-    /// Where the history is, if there are any.
+    /// The file with the history, if there are violations.
     pub(crate) kept: Option<PathBuf>,
-    /// Requests that failed with the client of the command line, other than by design.
+    /// Unexpected failures of clients with the CLI's timeouts.
     pub(crate) failed: Vec<String>,
     /// Sorted, the shortest first.
     pub(crate) outages: Vec<Outage>,
-    /// Changes.
+    /// The number of acknowledged changes.
     pub(crate) acknowledged: usize,
-    /// Changes.
+    /// The number of changes with an unknown outcome.
     pub(crate) unknown: usize,
     pub(crate) seed: u64,
 }
 
-/// For how long one client stood still at one event.
+/// A period in which one client made no progress after one event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Outage {
     pub(crate) length: Duration,
-    /// Of the history.
+    /// The start, on the history's clock.
     from: Moment,
-    /// When it began, seen from the event.
+    /// The start relative to the event, in microseconds.
     after: i64,
 }
 
@@ -43,7 +43,7 @@ impl Report {
         assert!(self.failed.is_empty(), "{} requests failed:\n{}", self.failed.len(), self.failed.join("\n"));
     }
 
-    /// Of a run of full size.
+    /// Asserts limits on the length of outages. Meant for full-size runs.
     #[track_caller]
     pub(crate) fn expect_outages(&self, median: Duration, p99: Duration) {
         for (percent, most) in [(50, median), (99, p99)] {
@@ -76,9 +76,9 @@ impl Report {
     }
 }
 
-/// The outage of one client at one event: from the last success before to the first after. What was under way at the event
-/// may still be answered, and a node that comes back may do harm as well, so it is the longest pause that ends between the
-/// event and the next one. A pause from before an event to after it is that event's: clients get on before the next.
+/// The longest gap between a client's successes that ends after the event `mark` and no later than `next`. The first
+/// gap is not enough: in-flight requests may still succeed after the event, and a returning node may cause another gap.
+/// A gap that spans an event belongs to that event, because tests wait for progress before the next.
 pub(super) fn outage(successes: &[Moment], mark: Moment, next: Moment) -> Option<Outage> {
     let pauses = successes.windows(2).map(|pair| (pair[0], pair[1]));
     let near = pauses.filter(|(_, to)| *to > mark && *to <= next);

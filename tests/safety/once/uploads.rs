@@ -1,4 +1,4 @@
-//! Repeated beginnings of uploads.
+//! Retries of requests that create uploads.
 
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use super::{OFFSET_OCTETS, header, request, send, set_policy, tus};
 use ringmaster_harness::{Cluster, Process, Setup, until};
 
-/// A cluster that forgets the bytes of a replaced or deleted file at once.
+/// A cluster that keeps neither old versions nor trash.
 async fn forgetful() -> Cluster {
     let cluster = Cluster::start(1, 2).await;
     set_policy(&cluster, json!({"versions_keep": 0, "trash_ms": 0})).await;

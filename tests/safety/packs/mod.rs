@@ -70,7 +70,7 @@ fn blob_files(server: &Process) -> Vec<PathBuf> {
     files
 }
 
-/// The value of `ringmaster_fileserver_NAME`; `None` while the server does not answer.
+/// The value of `ringmaster_fileserver_NAME`; `None` while the server does not respond.
 async fn metric(cluster: &Cluster, server: usize, name: &str) -> Option<u64> {
     let text = cluster.try_metrics(&cluster.servers[server]).await?;
     let prefix = format!("ringmaster_fileserver_{name} ");

@@ -1,4 +1,4 @@
-//! Starts with a data folder whose disk is not mounted.
+//! Startup with a data folder whose disk is not mounted.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ struct Serve {
 }
 
 impl Serve {
-    /// Runs it until its first account exists.
+    /// Runs `serve` until its first account exists.
     fn set_up() -> Self {
         let ports = ServeProcess::ports();
         let serve = Self { home: TempDir::new().expect("a temporary directory"), ports };
@@ -80,13 +80,13 @@ fn serve_stops_when_a_data_folder_is_not_mounted() {
     }
     serve.expect_start();
 
-    // The operator gives the folder up, as the message says.
+    // The operator abandons the folder, following the error message.
     serve.unmount("files");
     fs::rename(serve.path("fileserver.toml.used"), serve.home.path().join("marker")).expect("moved");
     serve.expect_start();
     assert!(serve.path("files/server.json").exists());
 
-    // And then both folders.
+    // The operator abandons both folders.
     for (folder, marker) in [("directory", "directory.toml.used"), ("files", "fileserver.toml.used")] {
         fs::remove_dir_all(serve.path(folder)).expect("removed");
         fs::create_dir(serve.path(folder)).expect("made");

@@ -64,7 +64,7 @@ async fn the_old_quorum_stops_at_the_survivor_and_stays_stopped() {
     let mut cluster = three_nodes().await;
     cluster.kill_all();
     recover(&cluster, 0);
-    // The old quorum runs first, so it has to find out by its periodic questions.
+    // The old quorum starts first, so only its periodic probes can reveal the recovery.
     cluster.nodes[1..].iter_mut().for_each(Process::start);
     cluster.wait_ready().await;
     cluster.nodes[0].start();
@@ -91,7 +91,7 @@ async fn two_survivors_never_both_use_a_file_server() {
     wait_for_generation(&cluster, &first).await;
     run(&cluster, "ringmaster cluster recover directory-3 --yes").refused("has a leader");
 
-    // The third node has never heard of a recovery, and learns the counter from the file servers.
+    // The third node knows of no recovery, and learns the generation from the file servers.
     cluster.nodes[0].kill();
     let report = recover(&cluster, 2);
     assert!(report["generation"].as_str().is_some_and(|it| it.starts_with("2-")), "{report}");

@@ -1,4 +1,4 @@
-//! What an index-only restore must neither repeat nor lose.
+//! An index-only restore must neither reuse version numbers nor lose compacted files.
 
 use std::collections::BTreeSet;
 

@@ -16,7 +16,6 @@ use serde_json::Value;
 
 use ringmaster_harness::{Cluster, Process, Setup, files_below, this_release, until};
 
-/// The outcome of a command.
 struct Ran {
     code: Option<i32>,
     out: String,

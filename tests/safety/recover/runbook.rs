@@ -99,7 +99,7 @@ async fn a_majority_of_the_directory_nodes_is_lost() {
     write(&cluster, 3, "/newer").await;
     wait_readable(&cluster, 3, "/file").await;
     leave_safe_mode(&cluster);
-    // The folders of the old generation take the new one's backups.
+    // Backup folders of the old generation accept backups of the new one.
     run(&cluster, "ringmaster backup backups/full && ringmaster verify backups/full").succeeded();
 }
 
@@ -133,7 +133,7 @@ async fn the_whole_index_is_lost() {
     let again = run(&cluster, "ringmaster restore backups/index --index-only --config directory-1.toml").succeeded();
     assert!(again.contains("Already restored") && again.contains("admin:/gone"), "{again}");
 
-    // Its first token, which the restored index has never seen, does not admit the unknown server.
+    // The server's original token, which the restored index has never seen, does not readmit it.
     let uuid = cluster.servers[1].identity()["uuid"].as_str().expect("text").to_owned();
     cluster.servers[1].kill();
     cluster.servers[1].start();

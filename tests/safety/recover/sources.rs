@@ -25,7 +25,7 @@ async fn with_a_snapshot(purges: bool) -> Cluster {
     cluster
 }
 
-/// Leaves the note that a node writes when a quorum contradicts its state.
+/// Creates the marker that a node writes when a quorum contradicts its state.
 fn contradict(data: &Path) {
     let current = fs::read_to_string(data.join("state/current")).expect("a state");
     fs::write(data.join("state").join(current.trim()).join("DISAGREES"), "outvoted").expect("written");
@@ -65,7 +65,7 @@ async fn an_interrupted_index_restore_continues_and_an_accepted_one_can_be_recov
     write(&cluster, 0, "/file").await;
     run(&cluster, "ringmaster backup index --index-only").succeeded();
     kill_nodes(&mut cluster);
-    // A restore that was killed while it wrote `node.json` leaves these.
+    // Simulates a restore that was killed while it wrote `node.json`.
     run(&cluster, "mv directory-1 aside; mkdir -p directory-1/recovery.tmp; echo { >directory-1/node.new").succeeded();
     run(&cluster, "ringmaster directory --config directory-1.toml").refused("was interrupted");
     run(&cluster, "ringmaster restore index --index-only --config directory-1.toml").succeeded();
@@ -74,7 +74,7 @@ async fn an_interrupted_index_restore_continues_and_an_accepted_one_can_be_recov
     wait_readable(&cluster, 0, "/file").await;
     run(&cluster, "ringmaster safe-mode off --yes").succeeded();
 
-    // A file server asks for this when the node's disk is rolled back later.
+    // A file server asks for another recovery if the node's disk is rolled back later.
     kill_nodes(&mut cluster);
     let generation = recover(&cluster, 0)["generation"].clone();
     assert!(generation.as_str().is_some_and(|it| it.starts_with("2-")), "{generation}");

@@ -18,7 +18,7 @@ pub(super) fn open_state(data: &Path) -> DB {
     DB::open_cf(&Options::default(), &dir, DB::list_cf(&Options::default(), &dir).unwrap()).unwrap()
 }
 
-/// Deletes the record of one file behind the back of a node, and starts the node again.
+/// Deletes one file's record directly from a node's database, and restarts the node.
 pub(super) async fn lose_a_row(cluster: &mut Cluster, node: usize) {
     cluster.nodes[node].kill();
     let db = open_state(&cluster.nodes[node].data);
@@ -30,7 +30,7 @@ pub(super) async fn lose_a_row(cluster: &mut Cluster, node: usize) {
     cluster.wait_ready().await;
 }
 
-/// Stops a node and tells whether its state is in safe mode.
+/// Stops a node and returns whether its state is in safe mode.
 fn is_in_safe_mode(cluster: &mut Cluster, node: usize) -> bool {
     cluster.nodes[node].kill();
     let db = open_state(&cluster.nodes[node].data);
@@ -191,7 +191,7 @@ async fn a_node_whose_state_is_disputed_releases_no_file_server() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_with_an_undetected_loss_cannot_remove_a_file_server_in_use() {
     let (mut cluster, _) = with_files(Setup::new(3, 2)).await;
-    // Its heartbeats would reveal the loss.
+    // The file server's heartbeats would reveal the loss.
     cluster.servers[0].kill();
     cluster.nodes[1].kill();
     let db = open_state(&cluster.nodes[1].data);

@@ -12,7 +12,7 @@ use ringmaster_domain::terms::{Etag, LockProof, PathRef, Precondition, Replace};
 use ringmaster_domain::{FileId, Version};
 use ringmaster_protocol::problem::Code;
 
-/// What a change must find at its target.
+/// The state that a change requires of its target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Expected {
     Anything,
@@ -43,7 +43,7 @@ impl Expected {
         Self::one_of(is_allowed.then_some(ETag { file_id: seen.file_id, version: seen.version }))
     }
 
-    /// Whether it holds for an entry, or for `None` where nothing exists.
+    /// Whether an entry meets the expectation. `None` means that no entry exists.
     pub(crate) fn holds(&self, stat: Option<&Stat>) -> bool {
         self.allows(stat.map(|stat| (stat.file_id, stat.content.as_ref().map(|content| content.version))))
     }
@@ -67,8 +67,8 @@ impl Expected {
         }
     }
 
-    /// The target of a write that creates or replaces a file. With `Absent`, a file in the way is reported as `AlreadyExists`,
-    /// which the caller turns into [`Self::failed`].
+    /// The target of a write that creates or replaces a file. With `Absent`, an existing file is reported as
+    /// `AlreadyExists`, which the caller turns into [`Self::failed`].
     pub(crate) fn target(self, at: PathRef, lock: Option<LockProof>) -> Target {
         match self {
             Self::Absent => Target::New(at),
@@ -78,8 +78,9 @@ impl Expected {
 }
 
 impl Conditions {
-    /// The translation, unless it depends on the current entry. `unmodified_since` is that header's date in seconds.
-    /// `If-Modified-Since` and `If-Range` apply only to reads (RFC 9110, sections 13.1.3 and 13.1.5).
+    /// Translates the conditions, or returns `None` if the result depends on the current entry. `unmodified_since` is
+    /// the `If-Unmodified-Since` date in seconds. `If-Modified-Since` and `If-Range` apply only to reads (RFC 9110,
+    /// sections 13.1.3 and 13.1.5).
     pub(crate) fn expected(&self, unmodified_since: Option<u64>) -> Option<Expected> {
         // A tag that no file can have excludes nothing.
         let excluded: Vec<ETag> = match &self.if_none_match {

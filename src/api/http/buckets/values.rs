@@ -54,7 +54,7 @@ pub(super) async fn change(
     })
 }
 
-/// The settings that are set.
+/// Returns every setting that has a value.
 pub(super) async fn all(caller: &Caller, found: BucketSettings) -> ApiResult<BTreeMap<Setting, Value>> {
     let row = found.bucket.settings;
     let acl = match &row.acl {

@@ -46,7 +46,7 @@ pub(crate) async fn list(caller: Caller, Query(query): Query<ListQuery>) -> Http
 
 pub(crate) async fn create(Keyed(caller): Keyed, Json(body): Json<Create>) -> HttpResult<(StatusCode, Body<Changed>)> {
     let Create { at, kind, set, rdev, target, writer } = body;
-    // It is stored, because the S3 API infers no type.
+    // The inferred content type is stored, because the S3 API does not infer one on reads.
     let content_type = if kind == InodeKind::File { media_type::for_name(&at.name, OCTETS) } else { OCTETS }.to_owned();
     let (at, kind, set) = (wire::child_ref(at), wire::kind(kind), wire::posix_change(set));
     let created = caller.create_inode(NewInode { at, kind, rdev, set, target, content_type, writer }).await?;

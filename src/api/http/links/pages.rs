@@ -22,10 +22,10 @@ use ringmaster_protocol::shown::shown;
 const POLICY: &str = "default-src 'none'; style-src 'self'; script-src 'self'; img-src 'self'; media-src 'self'; \
                       connect-src 'self'; frame-src blob:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'";
 
-/// The largest image or PDF that is loaded without being asked for. The browser holds all of it in memory.
+/// The largest image or PDF that is previewed automatically. The browser holds all of it in memory.
 const MAX_PREVIEW_BYTES: u64 = 50_000_000;
 
-/// What the pages of a download link have in common.
+/// The data common to all pages of a download link.
 #[derive(Clone, Copy)]
 pub(super) struct Shared<'a> {
     pub(super) sender: &'a str,
@@ -100,7 +100,7 @@ pub(super) fn file(stat: &Stat, shared: Shared<'_>) -> String {
     document(&title, &body)
 }
 
-/// `title` and `source` are escaped.
+/// Builds the preview element. `title` and `source` must already be escaped.
 fn preview(stat: &Stat, title: &str, source: &str) -> String {
     let bytes = stat.content.as_ref().map_or(0, |content| content.size);
     let media_type = media_type::of(stat).unwrap_or_default().to_ascii_lowercase();
@@ -203,7 +203,7 @@ fn written(name: &str) -> String {
     escaped(&shown(name)).into_owned()
 }
 
-/// `title` is escaped.
+/// Wraps `body` in an HTML document. `title` must already be escaped.
 fn document(title: &str, body: &str) -> String {
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<meta charset=\"utf-8\">\n\

@@ -1,4 +1,5 @@
-//! Recent thumbnails by content. Refusals are cached too, so that a bad image is not decoded again on each request.
+//! Caches recent thumbnails by content. Errors are cached too, so that a bad image is not decoded again on each
+//! request.
 
 use std::collections::{BTreeMap, VecDeque};
 

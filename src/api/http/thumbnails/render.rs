@@ -15,11 +15,12 @@ use ringmaster_protocol::problem::Code;
 /// The longer side of a thumbnail: a tile of the web page on a display with two pixels per point.
 const SIDE: u32 = 384;
 const JPEG_QUALITY: u8 = 80;
-/// These three admit the photos of a 50-megapixel camera, and panoramas.
+/// These three limits admit panoramas and the photos of a 50-megapixel camera.
 const MAX_SIDE: u32 = 30_000;
 const MAX_PIXELS: u64 = 52_000_000;
 const MAX_DECODED_BYTES: u64 = 160 << 20;
-/// The PNG and GIF decoders' own buffers, such as a compressed colour profile. The others' grow with the pixel count.
+/// Limits the internal buffers of the PNG and GIF decoders, such as a compressed colour profile. Other decoders'
+/// buffers grow with the pixel count.
 const MAX_BUFFER_BYTES: u64 = 64 << 20;
 /// Larger images are decoded one at a time: a progressive JPEG needs about 9 bytes per pixel.
 const LARGE_PIXELS: u64 = 16_000_000;
@@ -75,7 +76,8 @@ pub(super) struct Renderer {
 }
 
 impl Renderer {
-    /// Blocks. The format is detected from the bytes, and the result has none of the source's metadata.
+    /// Renders a thumbnail, blocking the thread. The format is detected from the bytes, and the result has none of the
+    /// source's metadata.
     pub(super) fn render(&self, source: &[u8]) -> Rendered {
         let format = image::guess_format(source)?;
         let mut limits = Limits::default();

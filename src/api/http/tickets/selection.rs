@@ -23,7 +23,7 @@ use ringmaster_protocol::problem::Code;
 
 pub(crate) const PREFIX: &str = "./";
 const DIGEST_BYTES: usize = 12;
-/// Entries of one read.
+/// Entries per listing query.
 pub(crate) const PAGE: usize = 1000;
 /// The most entries of a directory that are listed to encode or decode a selection. All of them are held in memory.
 const MAX_LISTED: usize = 200_000;
@@ -77,7 +77,7 @@ fn ids_of(entries: &[Entry]) -> Vec<FileId> {
 /// A file or directory of an archive.
 pub(crate) struct Entry {
     pub(crate) file_id: FileId,
-    /// In the archive. That of a directory ends with `/`.
+    /// The name in the archive. A directory's name ends with `/`.
     pub(crate) name: String,
     pub(crate) is_directory: bool,
     pub(crate) modified_at: WallTime,

@@ -1,7 +1,7 @@
 //! Conditional headers on the later requests of an upload.
 //!
-//! An upload is committed under the condition that it was begun with. Clients may repeat that condition on every request.
-//! Another one is refused, unless the request finishes the upload and can add it to the commit.
+//! An upload is committed under the condition that it was created with. Clients may repeat that condition on every
+//! request. A different condition is refused, unless the request finishes the upload and can add it to the commit.
 
 use axum::http::HeaderMap;
 

@@ -1,4 +1,4 @@
-//! `/extents`: where the bytes of a file are.
+//! `/extents`: lists a file's extents and their replicas.
 
 use axum::Json as ResponseBody;
 use serde::Deserialize;

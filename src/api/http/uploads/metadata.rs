@@ -1,4 +1,4 @@
-//! What an upload is to become, from its query and its `Upload-Metadata`.
+//! Determines an upload's target from its query and its `Upload-Metadata` header.
 
 use axum::http::HeaderMap;
 use base64::Engine as _;
@@ -19,7 +19,7 @@ const MAX_STORED: usize = 4096;
 
 /// `Upload-Metadata`: keys, each with a value in base64 or none.
 pub(super) struct Metadata {
-    /// Those of [`KEYS`].
+    /// The decoded values of the keys in [`KEYS`].
     values: Vec<(String, String)>,
     /// The header as it was sent, without the lock token, which is a secret.
     public: String,
@@ -69,7 +69,7 @@ impl Metadata {
         self.get("content_type").or_else(|| self.get("filetype")).unwrap_or_default()
     }
 
-    /// What the query names, and where it names nothing, what is said here: clients of other makers say `filename`.
+    /// Returns the query's target, or the metadata's if the query names none. Third-party clients send `filename`.
     pub(super) fn named(&self, mut named: Named) -> ApiResult<Named> {
         if named.path.is_none() && named.file_id.is_none() {
             named.owner = named.owner.or_else(|| self.get("owner").map(str::to_owned));

@@ -1,4 +1,4 @@
-//! `/uploads/parts`: files that come in numbered parts, in any order, at any node.
+//! `/uploads/parts`: multipart uploads. Parts are numbered, and may arrive in any order at any node.
 
 use axum::Json as ResponseBody;
 use axum::body::Body;
@@ -94,7 +94,7 @@ async fn read_part(caller: &Caller, id: &str, parts: &Parts) -> ApiResult<(NewPa
     Ok((NewPart { upload_id, number, length: content_length(&parts.headers), digest: digests.sha256() }, digests))
 }
 
-/// What an upload was begun for, if the request has conditions and the upload is still open.
+/// Returns an upload's purpose, if the request has conditions and the upload is still open.
 async fn purpose_if_conditional(caller: &Caller, id: ContentId, headers: &HeaderMap) -> ApiResult<Option<Purpose>> {
     if !conditions::is_conditional(headers) {
         return Ok(None);
@@ -173,7 +173,7 @@ fn shown(found: &PartsStat) -> PartsInfo {
     }
 }
 
-/// What an upload is to become: a file by its id or a path, and whether it is there.
+/// Returns an upload's target: its file id or path, and whether it updates an existing file.
 pub(super) fn named(purpose: &Purpose) -> (Option<u64>, Option<&ringmaster_domain::terms::PathRef>, bool) {
     match purpose {
         Purpose::Write { at, .. } => (None, Some(at), false),

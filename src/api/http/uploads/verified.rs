@@ -15,9 +15,9 @@ use ringmaster_directory::error::{ApiError, ApiResult};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
-/// The largest such body, in bytes. The chunk sizes that tus clients suggest are smaller.
+/// The maximum size of a body with a digest. The chunk sizes that tus clients suggest are smaller.
 const MAX_BYTES: u32 = 32 << 20;
-/// The memory for all such bodies of the process, in bytes.
+/// The process-wide memory budget for buffered bodies, in bytes.
 static MEMORY: Semaphore = Semaphore::const_new(4 * MAX_BYTES as usize);
 
 /// A body that matches its digests, if it has any.

@@ -31,7 +31,7 @@ pub(super) enum ZipError {
 /// An archive that is being written.
 #[derive(Default)]
 pub(super) struct Writer {
-    /// The output that has not been taken yet, and the length of all before it.
+    /// Buffered output. `taken` counts the bytes that precede it.
     pending: Vec<u8>,
     taken: u64,
     central_directory: Vec<u8>,
@@ -42,7 +42,7 @@ pub(super) struct Writer {
 struct OpenFile {
     entry: Entry,
     crc: Digest,
-    /// The bytes that the file, and its current block, still lack.
+    /// The bytes still to be written to the file, and to its current block.
     left: u64,
     left_in_block: u64,
 }

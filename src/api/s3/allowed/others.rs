@@ -1,9 +1,10 @@
-//! Decides about the headers and parameters that an operation does not act on: they are ignored, unless they ask for an effect.
+//! Classifies the headers and parameters that an operation does not use. They are ignored, unless they request an
+//! effect.
 
 use http::HeaderMap;
 use s3s::{S3Error, S3Result, s3_error};
 
-/// Names of headers or parameters. One that ends in a dash is a prefix.
+/// Names of headers or parameters. A name that ends in a dash is a prefix.
 pub(super) type Names = &'static [&'static str];
 
 /// The request headers of Amazon's model, without `x-amz-`.
@@ -18,7 +19,7 @@ const REQUEST_HEADERS: Names = &[
     "skip-destination-validation", "source-expected-bucket-owner", "storage-class", "tagging", "tagging-directive",
     "trailer", "transition-default-minimum-object-size", "website-redirect-location", "write-offset-bytes",
 ];
-/// Its response headers. Clients such as s3cmd send back those of their HEAD request.
+/// The response headers of Amazon's model. Clients such as s3cmd echo the headers of a HEAD response.
 #[rustfmt::skip]
 const RESPONSE_HEADERS: Names = &[
     "abort-date", "abort-rule-id", "access-point-alias", "archive-status", "bucket-arn", "bucket-location-",
@@ -26,7 +27,7 @@ const RESPONSE_HEADERS: Names = &[
     "object-size", "object-version-id", "replication-status", "request-charged", "request-id", "restore",
     "restore-output-path", "tagging-count", "version-id",
 ];
-/// What SDKs and CloudFront add to any request.
+/// Headers that SDKs and CloudFront add to any request.
 const CLIENT_HEADERS: Names = &["api-version", "cf-", "sdk-", "security-token", "te", "user-agent"];
 
 /// The sub-resources of Amazon's model.
@@ -79,7 +80,7 @@ pub(super) fn check_ignorable(operation: &str, name: &str, headers: &HeaderMap) 
         // RFC 9110, section 13.1.
         "if-modified-since" | "if-range" => true,
         "if-unmodified-since" => headers.contains_key("if-match"),
-        // It is about an upload that is aborted.
+        // This header applies only to `AbortMultipartUpload`.
         "x-amz-if-match-initiated-time" => true,
         "x-amz-bucket-namespace" => headers.get_all(name).iter().all(|value| value == "global"),
         "x-amz-server-side-encryption-bucket-key-enabled" => !is_on(headers, name),
@@ -105,7 +106,7 @@ pub(super) fn check_archives(operation: &str, headers: &HeaderMap) -> S3Result<(
     if is_on(headers, name) { Err(unimplemented(operation, name)) } else { Ok(()) }
 }
 
-/// Refuses, as Amazon does, a read whose client takes the object to be encrypted.
+/// Refuses a read that has encryption headers, as Amazon does for an unencrypted object.
 pub(super) fn check_decryption(operation: &str, headers: &HeaderMap) -> S3Result<()> {
     const DECRYPTION: Names = &["x-amz-server-side-encryption", "x-amz-server-side-encryption-customer-"];
     let reads_object = matches!(operation, "GetObject" | "HeadObject" | "GetObjectAttributes");
@@ -115,7 +116,8 @@ pub(super) fn check_decryption(operation: &str, headers: &HeaderMap) -> S3Result
     Ok(())
 }
 
-/// Whether a parameter of a read asks for another operation. Applications add any others, often to defeat caches.
+/// Whether a parameter of a read selects a different operation. Other parameters are harmless: applications often add
+/// them to bypass caches.
 pub(super) fn selects_operation(operation: &str, name: &str, value: &str) -> bool {
     let of_minio: Names = match operation {
         "GetObject" => &["lambdaArn"],

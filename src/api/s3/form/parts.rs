@@ -21,7 +21,8 @@ const MAX_FIELD_BYTES: usize = 20 << 10;
 const MAX_FIELDS: usize = 100;
 /// Outside the file, the parser gets the body in pieces of this size. It takes one more with every step.
 const PIECE_BYTES: usize = 1 << 10;
-/// What the parser may take outside the file: the fields with their part headers, and three pieces of read-ahead for each.
+/// Maximum bytes that the parser may read outside the file: the fields with their part headers, and three pieces of
+/// read-ahead for each.
 const MAX_BYTES_OUTSIDE_FILE: usize = 512 << 10;
 
 /// The fields before the file, by lower-case name.
@@ -29,7 +30,7 @@ pub(super) type Fields = BTreeMap<String, String>;
 
 /// The file of a form, not yet read.
 pub(super) struct File {
-    /// Without directories, which some browsers send.
+    /// The file name, without the directories that some browsers send.
     pub(super) name: String,
     content: Field<'static>,
     form: Multipart<'static>,

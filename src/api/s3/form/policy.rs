@@ -27,7 +27,7 @@ pub(super) struct Policy {
 }
 
 struct Condition {
-    /// In lower case.
+    /// The field's name, in lower case.
     field: String,
     value: String,
     is_prefix: bool,

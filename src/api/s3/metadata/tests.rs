@@ -57,7 +57,8 @@ fn a_checksum_of_parts_tells_their_number() {
     assert_eq!(written(&checksum(true), 3).0, "AAAAAA==-3");
 }
 
-/// What s3s reads of a request's body. It does so before it asks whether the call is known here.
+/// Fuzzes the XML request bodies that s3s parses. It parses them even for operations that this server does not
+/// implement.
 #[test]
 fn documents_that_are_bent() {
     use s3s::dto::{CompletedMultipartUpload, CreateBucketConfiguration, Delete, Tagging};

@@ -71,7 +71,7 @@ fn a_signature_may_be_dated_by_the_header_that_http_has_for_it() {
     let mut dated = head("GET", "/b/k", &[headers[0], ("date", "Sun, 06 Nov 1994 08:49:37 -0000"), headers[2]]);
     signer(&mut dated).expect("it is signed");
     assert_eq!(dated.headers[DATE_OF_SIGNATURE], "19941106T084937Z");
-    // What nobody has signed dates nothing.
+    // An unsigned `Date` header is not used as the signature's date.
     let mut undated = head("GET", "/b/k", &[("authorization", HEADER), headers[1], headers[2]]);
     signer(&mut undated).expect("it is signed");
     assert!(!undated.headers.contains_key(DATE_OF_SIGNATURE));

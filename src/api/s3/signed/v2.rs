@@ -75,7 +75,7 @@ pub(super) struct Signature<'a> {
     pub(super) access_key: &'a str,
     /// In base64.
     value: &'a str,
-    /// The end of a presigned URL, in seconds since 1970.
+    /// The expiry of a presigned URL, in seconds since the Unix epoch.
     expires: Option<&'a str>,
 }
 

@@ -60,7 +60,7 @@ impl Document {
     }
 }
 
-/// Stops after one byte more than a request can hold.
+/// Reads at most one byte more than the request size limit, so that the caller can detect an oversized file.
 fn read(file: &Path) -> io::Result<String> {
     let source: Box<dyn Read> =
         if file == Path::new("-") { Box::new(io::stdin()) } else { Box::new(File::open(file)?) };

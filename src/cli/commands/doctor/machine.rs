@@ -121,7 +121,7 @@ fn certificate(node: &Node, ca_file: Option<&Path>, report: &mut Report) {
     }
 }
 
-/// The folder itself, or the one in which it will be created.
+/// Returns the folder if it exists, otherwise its nearest existing ancestor.
 fn nearest_existing(folder: &Path) -> &Path {
     folder.ancestors().find(|path| path.exists()).unwrap_or_else(|| Path::new("."))
 }

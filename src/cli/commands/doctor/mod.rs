@@ -1,7 +1,7 @@
 //! `doctor`: finds the usual mistakes of an installation, and says how to fix each.
 //!
-//! It only reads, needs no running server, and bounds every wait. `servers` loads the configurations, `machine` checks this
-//! machine for them, `network` checks the way to the other machines, and `report` collects the results.
+//! It only reads, needs no running server, and bounds every wait. `servers` loads the configurations, `machine` checks
+//! this machine against them, `network` checks connectivity to the other machines, and `report` collects the results.
 
 mod machine;
 mod network;

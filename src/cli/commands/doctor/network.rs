@@ -22,9 +22,9 @@ use ringmaster_protocol::api::{Cluster, NodeRoom, ServerInfo, ServerState};
 use ringmaster_protocol::cluster_health::{ClusterHealth, DataHealth, MEASURING};
 use ringmaster_trust::{Credentials, Identity};
 
-/// The time that one address gets to respond.
+/// Timeout for probing one address.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
-/// With these two, all probes end within 24 s, and use far fewer than the usual 1,024 file descriptors.
+/// With these two limits, all probes end within 24 s, and use far fewer than the usual 1,024 file descriptors.
 const PROBES_AT_ONCE: usize = 128;
 const MAX_PROBES: usize = 1024;
 /// The default of `raft.election_min`, for a cluster whose configuration is not on this machine.
@@ -33,7 +33,7 @@ const SET_CLOCKS: &str = "synchronize every machine with NTP, for example: timed
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Port {
-    /// A node's port for users. Its id is unknown if only its URL was given.
+    /// A node's client port. The node id is unknown if only a URL was given.
     Client(Option<u64>),
     Peer(Option<u64>),
     FileServer(u64),
@@ -56,7 +56,7 @@ impl Target {
     }
 }
 
-/// Each URL once.
+/// The addresses to probe, deduplicated by URL.
 #[derive(Default)]
 struct Targets(Vec<Target>);
 
@@ -127,13 +127,14 @@ fn stopped_urls(servers: &Servers) -> Vec<String> {
         .collect()
 }
 
-/// Judges what the cluster reports to a logged-in user, and adds its members to `targets`. Returns whether it responded.
+/// Checks the status that the cluster reports to a logged-in user, and adds its members to `targets`. Returns whether
+/// it responded.
 async fn ask_cluster(servers: &Servers, session: &Session, targets: &mut Targets, report: &mut Report) -> bool {
     let mut skip = |why: &str| {
         report.skipped(Check::Network, format!("file servers and the cluster's own reports are not checked: {why}"));
         false
     };
-    // The last login may be for another cluster than that of a file server.
+    // The last login may be for a different cluster than the local file server's.
     if !session.has_urls() && !servers.is_empty() {
         return skip("name a directory node with --url");
     }
@@ -183,7 +184,7 @@ fn judge_data(data: &DataHealth, report: &mut Report) {
     }
 }
 
-/// Adds the members that a running node knows, or else the first members, which its configuration lists.
+/// Adds the members that a running node knows, or else the initial members from its configuration.
 async fn add_members(node: &Node, credentials: Option<&Credentials>, targets: &mut Targets) {
     let (own, config) = (&node.config.node, &node.config.cluster);
     targets.add_node(own.id, own.advertise().as_str(), own.peer_advertise().as_str());
@@ -271,7 +272,7 @@ fn http_client(ca_file: Option<&Path>) -> anyhow::Result<reqwest::Client> {
 
 struct Prober {
     http: reqwest::Client,
-    /// For the peer ports, if the cluster secret is on this machine.
+    /// Credentials for the peer ports, if the cluster secret is on this machine.
     credentials: Option<Credentials>,
     /// Whether this machine belongs to the cluster. A client needs only the client ports.
     is_member: bool,

@@ -1,4 +1,4 @@
-//! The results of the checks, and the judgements that local and remote checks share.
+//! The results of the checks, and the thresholds that local and remote checks share.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use crate::output::Output;
 use crate::table::counted;
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
-/// Automatic renewal, as by ACME clients, has happened by then.
+/// ACME clients and similar tools renew a certificate before it has this few days left.
 const EXPIRY_WARNING_DAYS: u64 = 30;
 
-/// In the order of the output.
+/// The categories of checks, in output order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Check {
     Config,
@@ -46,7 +46,7 @@ impl Serialize for Check {
     }
 }
 
-/// From the best to the worst.
+/// The result of a check, ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Verdict {
@@ -90,7 +90,7 @@ impl Report {
         self.failed(check, message, if hints.is_empty() { fix.to_owned() } else { hints.join("; ") });
     }
 
-    /// Two servers of one machine often have the same result.
+    /// Adds a finding unless it is a duplicate, which is common with two servers on one machine.
     fn add(&mut self, finding: Finding) {
         if !self.0.contains(&finding) {
             self.0.push(finding);
@@ -109,7 +109,7 @@ impl Report {
         self.0.iter().map(|finding| finding.status).fold(Verdict::Ok, Verdict::max)
     }
 
-    /// Judges a certificate's expiry. Both times are in milliseconds since the Unix epoch.
+    /// Checks a certificate's expiry. Both times are in milliseconds since the Unix epoch.
     pub(super) fn expiry(&mut self, subject: &str, expiry_ms: Option<u64>, now_ms: u64, fix: &str) {
         let check = Check::Certificates;
         match expiry_ms.map(|expiry_ms| expiry_ms.checked_sub(now_ms).map(|left_ms| left_ms / DAY_MS)) {
@@ -122,8 +122,8 @@ impl Report {
         }
     }
 
-    /// Judges the median duration of a sync. A vote takes two syncs in a row and must fit into the election timeout, so a node
-    /// blames its disk from 40 % of that timeout on. Half of that leaves no margin for load.
+    /// Checks the median sync latency. A vote takes two consecutive syncs and must fit into the election timeout, so a
+    /// node reports a slow disk above 40 % of that timeout. Above 20 %, no margin is left for load.
     pub(super) fn sync(&mut self, subject: &str, median: Duration, election_min: Duration) {
         let message = format!(
             "a sync {subject} takes {:.1} ms; raft.election_min is {} ms",

@@ -10,7 +10,7 @@ use ringmaster_platform::local;
 use ringmaster_platform::shell::quote_path;
 use ringmaster_protocol::key_ring::KeyRing;
 
-/// More than any configuration file.
+/// Read limit, well above the size of any real configuration file.
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
 pub(super) struct Node {
@@ -32,7 +32,7 @@ pub(super) struct FileServer {
     pub(super) is_running: bool,
 }
 
-/// Those whose configuration is valid.
+/// The local servers whose configuration is valid.
 #[derive(Default)]
 pub(super) struct Servers {
     pub(super) nodes: Vec<Node>,
@@ -120,7 +120,7 @@ fn valid<T>(path: &Path, loaded: Result<T, ConfigError>, report: &mut Report) ->
     loaded.ok()
 }
 
-/// Looks at the text, because the file may be invalid for either role.
+/// Guesses the role from the raw text, because the file may not parse for either role.
 fn is_for_file_server(path: &Path) -> bool {
     let mut text = String::new();
     drop(local::open_file(path).and_then(|file| file.take(MAX_CONFIG_BYTES).read_to_string(&mut text)));

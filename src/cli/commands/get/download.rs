@@ -30,7 +30,7 @@ const OVERLAP_BYTES: u64 = 64 << 10;
 pub(in crate::commands) struct Content {
     pub(in crate::commands) etag: Option<String>,
     pub(in crate::commands) size: u64,
-    /// Files that were uploaded in parts, or patched a short time ago, have none.
+    /// `None` for files that were uploaded in parts or recently patched.
     pub(in crate::commands) sha256: Option<String>,
 }
 
@@ -62,7 +62,7 @@ impl Content {
 /// Why a partial file was not completed.
 enum Stopped {
     Failed(CliError),
-    /// The server, or a proxy before it, ignores `Range` or `If-Match`.
+    /// The server, or a proxy in front of it, ignores `Range` or `If-Match`.
     NeedsOneStream,
 }
 
@@ -85,7 +85,7 @@ pub(in crate::commands) struct Download<'a> {
     pub(in crate::commands) file: &'a FileName,
     /// An older version to read instead of the current one.
     pub(in crate::commands) version: Option<u64>,
-    /// The content according to a listing. Without it, the node is asked.
+    /// The content's identity according to a listing. If `None`, it is requested from the node.
     pub(in crate::commands) listed: Option<Content>,
     /// Whether to fail with `version_conflict` if the file is no longer as listed, rather than download the new version.
     pub(in crate::commands) only_as_listed: bool,
@@ -93,7 +93,8 @@ pub(in crate::commands) struct Download<'a> {
 }
 
 impl Download<'_> {
-    /// Downloads to `local`, which gets the time `modified` if there is one. Returns what was downloaded.
+    /// Downloads to `local`, and sets its modification time to `modified` if given. Returns the identity of the
+    /// downloaded content.
     pub(in crate::commands) async fn save(
         &self,
         local: &Path,
@@ -138,7 +139,8 @@ impl Download<'_> {
         Ok(content)
     }
 
-    /// Asks for the file's content. A refusal is left to the download, whose response explains it.
+    /// Requests the identity of the file's content. Returns `None` on a refusal, because the download's response
+    /// explains it better.
     async fn ask(&self) -> Result<Option<Content>, CliError> {
         let head = if self.version.is_some() {
             let first_byte = ReadOptions { to: Some(1), version: self.version, ..ReadOptions::default() };

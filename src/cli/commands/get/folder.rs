@@ -13,14 +13,14 @@ use ringmaster_protocol::problem::Code;
 /// A local directory that is being downloaded into.
 pub(super) struct Folder {
     path: PathBuf,
-    /// The names that it had at the start, by [`fold`]. `None` if it cannot be listed.
+    /// The directory's names before the download, keyed by [`fold`]. `None` if it cannot be listed.
     names: Option<HashMap<String, Vec<String>>>,
 }
 
-/// Where an entry goes.
+/// The local destination of a remote entry.
 pub(super) struct Slot {
     pub(super) path: PathBuf,
-    /// Nothing was there, so anything that appears meanwhile must not be replaced.
+    /// The path did not exist, so anything that appears there meanwhile must not be replaced.
     pub(super) is_new: bool,
 }
 

@@ -33,10 +33,11 @@ pub(super) const LAYOUT: &str = "4x64";
 const CHUNK_BYTES: u64 = 1 << 20;
 /// How much one blocking job hashes, which bounds the delay of an interrupt.
 const HASH_JOB_BYTES: u64 = 8 << 20;
-/// How often the reserve is replaced. Proxies commonly close a response that is not read for a minute.
+/// How often the reserve request is reopened. Proxies commonly close a response that is not read for a minute.
 const RESERVE_RENEWAL: Duration = Duration::from_secs(15);
 
-/// What each segment still lacks of a file of `size` bytes, in order, from the first segment that may be incomplete.
+/// Returns the missing range of each segment of a file of `size` bytes, in order, from the first segment that may be
+/// incomplete.
 pub(super) async fn missing(file: &Arc<File>, size: u64) -> io::Result<Vec<Range<u64>>> {
     let file = file.clone();
     let finding = spawn_blocking(move || {
@@ -82,7 +83,8 @@ pub(super) async fn fetch_all<E, F: Future<Output = Result<(), E>>>(
     let Some(size) = missing.last().map(|range| range.end).filter(|_| missing.len() > STREAMS) else {
         return fetch_segments(missing, complete, |range| fetch(range, None)).await;
     };
-    // A reserve starts where the file is complete, so its first bytes continue a segment. `None` if it has read the whole rest.
+    // A reserve request starts at the end of the complete prefix, so its first bytes continue a segment. Returns `None`
+    // if it has already read the rest of the file.
     let open_reserve = async || {
         let (from, begun) = (*complete.borrow(), Arc::new(Notify::new()));
         let mut reading = Box::pin(fetch(from..size, Some(begun.clone())));
@@ -99,7 +101,7 @@ pub(super) async fn fetch_all<E, F: Future<Output = Result<(), E>>>(
             match open_reserve().await {
                 Ok(next) => reserve = next,
                 Err(error) if is_gone(&error) => return Err(error),
-                // The old reserve stays. A lasting failure also ends a segment.
+                // Keep the old reserve request. A persistent failure also fails a segment.
                 Err(_) => {}
             }
         }
@@ -154,7 +156,7 @@ pub(super) struct RangeWriter {
     file: Arc<File>,
     left: Range<u64>,
     writing: Option<BlockingTask<io::Result<()>>>,
-    /// Notified of the first bytes.
+    /// Notified when the first bytes arrive.
     begun: Option<Arc<Notify>>,
 }
 

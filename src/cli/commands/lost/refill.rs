@@ -21,7 +21,7 @@ use ringmaster_protocol::parse_sha256;
 
 /// Extents that one pass over the backup's indexes looks for: about 100 MB of memory.
 const SEARCHED_AT_ONCE: usize = 200_000;
-/// Damaged files of the backup that are named; the rest are counted.
+/// Maximum number of damaged backup files to list. The rest are only counted.
 const MAX_SHOWN: u64 = 100;
 
 /// Copy lost data from a backup into the running cluster
@@ -40,7 +40,7 @@ pub(crate) struct Args {
 
 #[derive(Default, Serialize)]
 struct Report {
-    /// Extents.
+    /// Number of refilled extents.
     refilled: u64,
     refilled_bytes: u64,
     remaining: u64,

@@ -9,7 +9,7 @@ use crate::table::{counted, human_size};
 use ringmaster_client::Directory;
 use ringmaster_protocol::lost::{ExtentName, MAX_WRITTEN_OFF};
 
-/// Extents of one run, about 400 MB. They are kept in memory so that only the confirmed ones are written off.
+/// Maximum extents per run, about 400 MB. They are held in memory so that only the confirmed ones are written off.
 const MAX_SELECTED: usize = 5_000_000;
 
 /// Mark data without a usable copy as lost, so that its file servers can be removed
@@ -73,7 +73,7 @@ pub(super) async fn run(args: Args, directory: &Directory, session: &Session) ->
     Ok(())
 }
 
-/// Fails if any of the selected extents would be refused, so that nothing changes then.
+/// Selects the extents to write off. Fails before anything changes if any of them would be refused.
 async fn select(servers: &[u64], directory: &Directory) -> Result<Selection, CliError> {
     let known = directory.ring().await?.servers;
     if let Some(id) = servers.iter().find(|id| known.iter().all(|server| server.server_id != **id)) {

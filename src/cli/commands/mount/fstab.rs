@@ -12,7 +12,7 @@ use crate::session::{parse_duration, parse_profile, parse_url};
 
 /// The programs that mount(8) runs for the types `ringmaster` and `fuse.ringmaster`.
 const PROGRAMS: [&str; 2] = ["mount.ringmaster", "mount.fuse.ringmaster"];
-/// Options that mount(8) and systemd act on, or that ask for the file system's only behaviour.
+/// Options that mount(8) and systemd handle, or that request behaviour that the file system always has.
 const NO_EFFECT: &str = "defaults auto noauto user nouser users owner group nofail _netdev comment async noatime \
                          nodiratime relatime default_permissions";
 

@@ -1,4 +1,4 @@
-//! The life of a mount's process: credentials, the log, readiness and signals.
+//! The lifecycle of a mount process: credentials, logging, readiness and signals.
 
 use std::fs::File;
 use std::io;
@@ -29,7 +29,7 @@ pub(in crate::commands) async fn run(args: Args, session: &Session) -> Result<()
         return start_in_background(&args, session);
     }
     if is_child {
-        // It fails only for the leader of a process group, which a child is not.
+        // `setsid` fails only for a process group leader, which the child is not.
         let _ = rustix::process::setsid();
     }
     let mut signals = Signals::hear();
@@ -113,7 +113,7 @@ async fn mount(args: &Args, session: &Session) -> Result<Mounted, CliError> {
 
 fn client(args: &Args, session: &Session) -> Result<Directory, CliError> {
     let Some(file) = &args.key_file else { return session.directory() };
-    // A key says nothing about its cluster, so it is not sent to a default one.
+    // A key does not identify its cluster, so it is never sent to a default URL.
     if !session.has_urls() {
         return Err(CliError::usage("an access key needs the cluster's URL").hint("add --url URL, or -o url=URL"));
     }

@@ -18,7 +18,7 @@ pub(in crate::commands) struct Operands {
     to: Vec<Remote>,
 }
 
-/// What the last argument means.
+/// The resolved last argument of `mv` or `cp`.
 pub(in crate::commands) enum Target {
     /// A directory, in which each source keeps its name.
     Inside(Place),

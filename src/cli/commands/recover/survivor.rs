@@ -17,9 +17,9 @@ use ringmaster_domain::{ClusterId, Generation, WallTime};
 use ringmaster_platform::clock::SharedClock;
 use ringmaster_protocol::key_ring::KeyRing;
 
-/// Where the packaged service has its configuration.
+/// The configuration folder of the packaged service.
 const SYSTEM_FOLDER: &str = "/etc/ringmaster";
-/// Files of one folder that are tried as the node's configuration.
+/// Maximum number of files per folder that are tried as the node's configuration.
 const MAX_CANDIDATES: usize = 64;
 
 #[derive(Serialize)]
@@ -37,7 +37,7 @@ struct Report {
     source: Option<Source>,
 }
 
-/// What the recovery continues from.
+/// The log position and cluster state that the recovery starts from.
 #[derive(Serialize)]
 struct Source {
     last_log_term: u64,

@@ -33,25 +33,25 @@ struct Report {
     generation: Generation,
     applied_index: u64,
     taken_at: String,
-    /// An earlier run had restored it; this one only compared.
+    /// An earlier run had restored the index, so this run only compared it.
     restored_before: bool,
     warnings: Vec<String>,
     #[serde(flatten)]
     comparison: Comparison,
 }
 
-/// The backup's index against the file servers' inventories.
+/// The result of comparing the backup's index with the file servers' inventories.
 #[derive(Default, Serialize)]
 struct Comparison {
     /// File servers whose inventory could not be read, and why.
     unreachable: BTreeMap<u64, String>,
     /// File servers whose inventory was read completely.
     compared_servers: usize,
-    /// Files and old versions with a part of which no inventory has a copy.
+    /// Number of files and old versions with an extent that is in no inventory.
     missing_files: u64,
-    /// The first `MAX_NAMED` of them.
+    /// The first `MAX_NAMED` missing files.
     missing: Vec<FileFault>,
-    /// Copies that no file of the backup names.
+    /// Number of copies that no file in the backup references.
     unnamed_copies: u64,
     unnamed_bytes: u64,
 }
@@ -167,7 +167,8 @@ async fn restore(
     Ok(blocking(move || recovery.commit(generation, own, now)).await?.generation)
 }
 
-/// Checks that the node's secret opens the backup's data key. If only `old` does, returns the key wrapped anew.
+/// Checks that the node's secret decrypts the backup's data key. If only `old` does, returns the key rewrapped with the
+/// node's secret.
 fn data_key(index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Option<WrappedKey>, CliError> {
     let wrapped = query::data_key(index).map_err(anyhow::Error::from)?;
     let Some(wrapped) = wrapped.filter(|wrapped| unwrap(ring, wrapped).is_none()) else { return Ok(None) };

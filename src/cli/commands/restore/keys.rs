@@ -1,4 +1,4 @@
-//! What becomes of a backup's access keys: their secrets were sealed under the secret of the cluster that was backed up.
+//! Re-encrypts a backup's access keys, whose secrets are sealed under the data key of the original cluster.
 
 use std::fmt;
 
@@ -32,15 +32,15 @@ impl fmt::Display for LeftKey {
 /// The data keys of both clusters.
 pub(super) struct Secrets {
     new: ClusterSecret,
-    /// Of the cluster that was backed up, where it can be read.
+    /// The original cluster's data key, if an available secret decrypts it.
     old: Option<ClusterSecret>,
 }
 
 impl Secrets {
-    /// `ring` is the new cluster's secret, `old` that of the other one, where it is given.
+    /// `ring` is the new cluster's secret, and `old` the original cluster's, if given.
     ///
     /// # Errors
-    /// When the new cluster has not told its data key, or the index cannot be read.
+    /// When the new cluster reports no data key that `ring` decrypts, or the index cannot be read.
     pub(super) fn new(status: &Status, index: &Index, ring: &KeyRing, old: Option<&KeyRing>) -> Result<Self, CliError> {
         let new = status.data_key.as_ref().and_then(DataKey::read).and_then(|wrapped| unwrap(ring, &wrapped));
         let new = new.ok_or_else(|| {
@@ -51,14 +51,14 @@ impl Secrets {
         Ok(Self { new, old })
     }
 
-    /// The row of a key as the new cluster can use it, where it can.
+    /// Returns the key's row sealed for the new cluster, or `None` if its secret cannot be decrypted.
     pub(super) fn for_new(&self, key: AccessKey, row: &ProgramKey) -> Option<Vec<u8>> {
         let secret = unseal(self.old.as_ref()?, key, &row.sealed)?;
         let sealed = seal(&self.new, key, &secret, SharedClock::system().random());
         Some(ProgramKey { sealed, ..row.clone() }.to_bytes())
     }
 
-    /// Those that the new cluster cannot use.
+    /// Lists the access keys that the new cluster cannot use.
     ///
     /// # Errors
     /// When the index cannot be read.

@@ -1,4 +1,4 @@
-//! Which rows of an index a restore sends, in which order, and which it leaves out with damaged bytes.
+//! Selects and orders the index rows that a restore sends, skipping rows whose data is damaged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,28 +11,28 @@ use ringmaster_domain::{ContentId, FileId, Table, Version};
 use ringmaster_protocol::restore::Row;
 use ringmaster_types::record::Record as _;
 
-/// Rows that are sent at once: `MAX_RESTORED`.
 const ROWS_AT_ONCE: usize = ringmaster_domain::terms::MAX_RESTORED;
-/// And their bytes, in base64: far below what a JSON body may have.
+/// A batch is sent once it has this many bytes of base64, far below the limit for a JSON body.
 const BYTES_AT_ONCE: usize = 512 * 1024;
 
-/// Tree nodes that are sent at once. Each also updates the rows of up to 12 children.
+/// Maximum tree nodes per request. Each node also updates the rows of up to 12 children.
 const NODES_AT_ONCE: usize = 50;
 
-/// What a restore goes without.
+/// The contents, files and versions that a restore skips.
 #[derive(Default)]
 pub(super) struct LeftOut {
-    /// Damaged, or named by nothing but what is left out.
+    /// Contents that are damaged, or that no restored version references.
     pub(super) contents: BTreeSet<ContentId>,
     /// Files of which every version is damaged.
     files: BTreeSet<FileId>,
     /// Files in versioned buckets with a damaged current version and intact older ones, which go behind a delete marker.
     hidden: BTreeSet<FileId>,
-    /// Such files elsewhere, each with its newest intact version, which becomes the current one.
+    /// Files outside versioned buckets with a damaged current version, each with its newest intact version, which
+    /// becomes current.
     reverted: BTreeMap<FileId, OldVersion>,
     /// Old versions that are damaged.
     versions: BTreeSet<(FileId, Version)>,
-    /// By which it is known what the new cluster can use of access keys.
+    /// The data keys, which determine the access keys that can be restored.
     secrets: Option<Secrets>,
 }
 
@@ -77,7 +77,7 @@ impl LeftOut {
         Ok(left)
     }
 
-    /// The first [`MAX_NAMED`] files that are restored at an older version, and the number of all.
+    /// Returns the first [`MAX_NAMED`] files that are restored at an older version, and their total number.
     pub(super) fn reverted_files(&self, index: &Index) -> anyhow::Result<(Vec<FileFault>, u64)> {
         let named = self.reverted.iter().take(MAX_NAMED).map(|(file, old)| {
             FileFault::new(index, *file, format!("restored at version {}, its newest intact one", old.file.version))
@@ -107,7 +107,7 @@ impl LeftOut {
     }
 }
 
-/// Rows that were read.
+/// Numbers of rows read from a backup, by kind.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
     pub(super) entries: u64,
@@ -156,7 +156,7 @@ pub(super) fn read_nodes(
 /// Gives the rows to `send` in bounded batches, and counts them.
 ///
 /// # Errors
-/// When the index cannot be read, and those of `send`.
+/// When the index cannot be read, or `send` fails.
 pub(super) fn read_rows(
     index: &Index,
     left: &LeftOut,

@@ -64,7 +64,7 @@ impl Address {
         self.ip.is_loopback()
     }
 
-    /// The host as a URL spells it.
+    /// The host in URL syntax.
     pub(super) fn host(&self) -> String {
         match (&self.name, self.ip) {
             (Some(name), _) => name.clone(),

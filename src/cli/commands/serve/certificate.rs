@@ -19,7 +19,7 @@ use ringmaster_platform::local;
 use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_trust::{Pair, UsersCa};
 
-/// In the folder of `serve`.
+/// Relative to the folder of `serve`.
 const FOLDER: &str = "tls";
 const CERTIFICATE: &str = "certificate.pem";
 const KEY: &str = "key.pem";
@@ -29,14 +29,14 @@ const AGAIN: Duration = Duration::from_secs(24 * 3600);
 /// A certificate is renewed when less than this is left: a quarter of its lifetime.
 const RENEW_BEFORE_MS: u64 = 90 * 24 * 3600 * 1000;
 
-/// How often the secret is looked at.
+/// How often the secret file is checked for a rotation.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// The section of the configuration that names what is made here.
+/// The configuration section that refers to the generated files.
 pub(super) const SECTION: &str = "# Issued by the cluster's own CA and renewed by `serve`. To use your own, change both paths.\n\
      [tls]\ncertificate = \"tls/certificate.pem\"\nkey = \"tls/key.pem\"\n\n";
 
-/// The files of one `serve`, where its configuration names them.
+/// The certificate files that `serve` issues and renews.
 pub(super) struct OwnCertificate {
     folder: PathBuf,
     host: String,
@@ -44,7 +44,7 @@ pub(super) struct OwnCertificate {
 }
 
 impl OwnCertificate {
-    /// Nothing where users are served without TLS, or with a certificate of somebody else's.
+    /// Returns `None` if the node serves without TLS or is configured with another certificate.
     pub(super) fn of(folder: &Path, config: &DirectoryConfig) -> Option<Self> {
         let own = folder.join(FOLDER);
         if config.tls()? != (own.join(CERTIFICATE).as_path(), own.join(KEY).as_path()) {
@@ -55,7 +55,7 @@ impl OwnCertificate {
         Some(Self { folder: own, host, secret_file: config.cluster.secret_file.clone() })
     }
 
-    /// What clients are given to believe.
+    /// The path of the CA certificate that clients must trust.
     pub(super) fn authority(&self) -> PathBuf {
         self.folder.join(AUTHORITY)
     }
@@ -94,8 +94,8 @@ impl OwnCertificate {
             && fs::read_to_string(&certificate).is_ok_and(is_valid)
     }
 
-    /// Renews them for as long as the process runs, and when the cluster has another secret than the one that they are by. The
-    /// node takes them by itself.
+    /// Renews the certificate before it expires, and when the cluster secret is no longer `secret_id`. Never returns.
+    /// The node reloads the files automatically.
     pub(super) async fn renew(&self, mut by: SecretId) {
         let mut issued = Instant::now();
         loop {

@@ -29,7 +29,7 @@ pub(super) enum Host {
 struct Keeper {
     host: Host,
     config_file: PathBuf,
-    /// As of the latest reload.
+    /// The configuration as of the latest reload.
     config: Mutex<FileServerConfig>,
 }
 

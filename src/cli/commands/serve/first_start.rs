@@ -1,4 +1,5 @@
-//! What the first start of `serve` sets up from environment variables, so that a container needs no script.
+//! Creates the admin's key and buckets from environment variables at the first start of `serve`, so that a container
+//! needs no script.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -21,7 +22,7 @@ const SECRET_KEY: &str = "RINGMASTER_S3_SECRET_KEY";
 const BUCKETS: &str = "RINGMASTER_S3_BUCKETS";
 const MAX_BUCKETS: usize = 100;
 
-/// The admin's password, access key and buckets, as far as they are given.
+/// The admin's password, access key and buckets. Each is optional.
 #[derive(Default)]
 pub(super) struct FirstStart {
     pub(super) password: Option<String>,
@@ -77,7 +78,7 @@ impl FirstStart {
             let token = directory.login(ADMIN, password).await?.token;
             let directory = directory.with_token(Some(token))?;
             let created = self.create(&directory, retention).await;
-            // A session that stays expires by itself.
+            // If the logout fails, the session just expires.
             drop(directory.logout().await);
             created
         };
@@ -92,7 +93,7 @@ impl FirstStart {
         for name in &self.buckets {
             let path = format!("/{name}");
             or_existing(directory.mkdir(&Mkdir { path: path.clone(), owner: None }).await)?;
-            // The same as for a bucket that is created through S3.
+            // Use the same retention as for a bucket that is created through S3.
             if retention == BucketRetention::None {
                 let (versions_keep, versions_ms, trash_ms) = (Some(0), None, Some(0));
                 let path = Some(path);

@@ -18,11 +18,11 @@ use ringmaster_protocol::join::SignedToken;
 
 const FORMAT: u32 = 1;
 
-/// The content of a marker. One that cannot be read still shows earlier use.
+/// The content of a marker file. An unreadable marker still proves earlier use.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
     format: u32,
-    /// For the operator.
+    /// Informational: shows the operator which data directory the marker is for.
     data_dir: String,
     /// The id of the join token that a file server had at its last start.
     join_token: Option<String>,
@@ -30,12 +30,12 @@ struct Record {
 
 pub(super) struct FirstUse {
     data_dir: PathBuf,
-    /// With any of these, the folder is mounted, and the server itself judges what is missing.
+    /// If any of these entries exists, the disk is mounted, and the server itself checks for missing files.
     own_entries: &'static [&'static str],
     /// The possible markers, the preferred one first.
     markers: Vec<PathBuf>,
     join_token: Option<String>,
-    /// What to do if the folder is permanently lost.
+    /// The advice to print for a permanently lost folder.
     remedy: String,
 }
 
@@ -60,7 +60,8 @@ impl FirstUse {
         Self { join_token, ..Self::of_disk(path, config, &config.server.data_dir) }
     }
 
-    /// For an entry of `server.data_dirs`. A new join token does not say that it was replaced: it may be for another disk.
+    /// For an entry of `server.data_dirs`. A new join token does not prove that this disk was replaced, because it may
+    /// be for another disk.
     pub(super) fn of_disk(path: &Path, config: &FileServerConfig, folder: &Path) -> Self {
         let (data_dir, token_file) = (absolute(folder), config.cluster.join_token_file.as_deref());
         Self {
@@ -80,7 +81,7 @@ impl FirstUse {
         }
         // A folder that cannot be searched cannot have been written either.
         let found: Vec<&PathBuf> = self.markers.iter().filter(|marker| marker.exists()).collect();
-        // A new join token is the operator's word that the disk was replaced.
+        // With a new join token, the operator confirms that the disk was replaced.
         let had_other_token =
             |marker: &&PathBuf| read(marker).is_some_and(|record| record.join_token != self.join_token);
         if found.is_empty() || (self.join_token.is_some() && found.iter().all(had_other_token)) {
@@ -127,7 +128,8 @@ fn state_directories() -> Vec<PathBuf> {
     std::env::var_os("STATE_DIRECTORY").map(|list| std::env::split_paths(&list).collect()).unwrap_or_default()
 }
 
-/// The marker beside the configuration, in each of `spare`, beside the secret or token, and beside the data directory.
+/// Returns the candidate marker paths: beside the configuration, in each of `spare`, beside the secret or token, and
+/// beside the data directory.
 fn markers(
     config: &Path,
     owner: &str,
@@ -149,7 +151,7 @@ fn markers(
     markers
 }
 
-/// The same path from any working directory. Links are not resolved, because their target may be the missing disk.
+/// Makes a path absolute. Links are not resolved, because their target may be the missing disk.
 fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_owned()).components().collect()
 }

@@ -1,5 +1,5 @@
-//! What `serve` keeps in its folder: the files that `directory` and `fileserver` take, and the cluster secret. They are made
-//! once, and its user's to change.
+//! The folder of `serve`: the configuration files for `directory` and `fileserver`, and the cluster secret. They are
+//! created once, and the user may edit them.
 
 use std::fs;
 use std::io::Write as _;
@@ -20,32 +20,30 @@ pub(super) const SECRET: &str = "cluster.secret";
 const DIRECTORY: &str = "directory.toml";
 const FILE_SERVER: &str = "fileserver.toml";
 const FILES: &str = "files";
-/// There until the first account is made.
+/// Marker file that exists until the first account is created.
 const UNCLAIMED: &str = "unclaimed";
-/// There until the cluster has taken this node in.
+/// Marker file that exists until this node has joined the cluster.
 const JOINING: &str = "joining";
-/// There until the folder first listens on a network, which makes signups need an invitation. Folders of release 0.1 never
-/// have it, and so keep their signup mode.
+/// Marker file that exists until the server first listens on a network, which makes signups need an invitation. Folders
+/// of release 0.1 never have it, and so keep their signup mode.
 const LOCAL_ONLY: &str = "local-only";
 /// Ends the lines that `--at NAME` writes, so that a later `--at` can tell them from the user's.
 const FROM_AT: &str = " # set by --at";
 
-/// The folder of one `serve`.
 pub(super) struct Folder(PathBuf);
 
-/// Where a process is reached: four ports from that one on.
+/// The address of a `serve` process, and the first of its four consecutive ports.
 pub(super) struct Place {
     pub(super) address: Address,
     pub(super) port: u16,
-    /// Users of other machines are served without TLS.
+    /// Whether remote clients are served without TLS.
     pub(super) insecure: bool,
 }
 
-/// What a new folder is for.
+/// Whether a new folder starts a cluster or joins one.
 pub(super) enum Purpose {
-    /// A cluster of its own.
     Alone,
-    /// One more directory node, and one more file server.
+    /// Adds a directory node and a file server to an existing cluster.
     Joining { id: u64, members: Vec<AddMember> },
 }
 
@@ -65,7 +63,7 @@ impl Place {
         !self.insecure && !self.address.is_loopback()
     }
 
-    /// This node, as the others know it.
+    /// This node's id and URLs as a cluster member.
     fn member(&self, id: u64) -> AddMember {
         let (host, scheme) = (self.address.host(), if self.has_tls() { "https" } else { "http" });
         let url = format!("{scheme}://{host}:{}", self.port);
@@ -73,7 +71,7 @@ impl Place {
     }
 }
 
-/// Whether it is the directory that the root of a new ext4 file system has.
+/// Whether `entry` is the `lost+found` directory that a new ext4 file system has in its root.
 fn is_lost_and_found(entry: &fs::DirEntry) -> bool {
     entry.file_name() == "lost+found" && entry.file_type().is_ok_and(|kind| kind.is_dir())
 }
@@ -118,7 +116,7 @@ impl Folder {
     }
 
     /// # Errors
-    /// When one of the two files is not right: with each line that is not.
+    /// When either configuration file is invalid. The error lists each problem.
     pub(super) fn read(&self) -> Result<(DirectoryConfig, FileServerConfig), CliError> {
         load(&self.directory(), &self.file_server())
     }
@@ -143,7 +141,8 @@ impl Folder {
     /// Creates the folder with everything that a first start needs. `directory.toml` comes last and marks it as complete.
     ///
     /// # Errors
-    /// When it cannot be written, or the environment makes the configuration unusable. What was created is removed again.
+    /// When the folder cannot be written, or the environment makes the configuration unusable. The created files are
+    /// removed again.
     pub(super) fn set_up(&self, place: &Place, secret: &str, purpose: Purpose) -> Result<(), CliError> {
         self.check_is_empty()?;
         let folder = &self.0;
@@ -158,7 +157,7 @@ impl Folder {
             local::make_folders(folder, 0o700).map_err(cannot)?;
             for (name, text) in files {
                 let file = folder.join(name);
-                // This fails if a concurrent first start has the folder, whose files then stay.
+                // This fails if a concurrent first start has claimed the folder. That process's files are not removed.
                 let mut created = local::private().create_new(true).open(&file).map_err(cannot)?;
                 new_files.push(file);
                 created.write_all(text.as_bytes()).and_then(|()| created.sync_all()).map_err(cannot)?;
@@ -282,14 +281,14 @@ const HEADER: &str =
     "# Created by `ringmaster serve`; you may edit it. docs/operate/configuration.md lists all keys.\n\n";
 const INSECURE: &str = "# Passwords and files travel over the network unencrypted.\ninsecure = true\n\n";
 
-/// The files of the directory node and of the file server.
+/// Generates the configuration files of the directory node and the file server.
 fn configuration(place: &Place, purpose: Purpose) -> (String, String) {
     let (id, others) = match purpose {
         Purpose::Alone => (1, Vec::new()),
         Purpose::Joining { id, members } => (id, members),
     };
     let joins = !others.is_empty();
-    // A node that joins knows the others by this list; one that founds a cluster stands in it itself.
+    // A joining node lists the existing members. A node that starts a new cluster lists itself.
     let this = place.member(id);
     let known = if joins { others } else { vec![this.clone()] };
     let members: String = known

@@ -1,4 +1,4 @@
-//! One more machine for a cluster that is there: by its cluster secret, so without an admin.
+//! Joins this machine to an existing cluster. It authenticates with the cluster secret, so no admin login is needed.
 
 use std::io::{ErrorKind::InvalidData, Write as _};
 use std::time::{Duration, Instant};
@@ -18,14 +18,13 @@ use ringmaster_protocol::key_ring::KeyRing;
 use ringmaster_protocol::problem::Code;
 use ringmaster_trust::UsersCa;
 
-/// Between two looks at how far it is.
 const PAUSE: Duration = Duration::from_millis(300);
-/// For so long a refusal may be of the moment: this node has just begun to listen.
+/// How long failures are retried as transient, because a node may have only just started to listen.
 const REFUSED: Duration = Duration::from_secs(10);
-/// How long a port is tried that may well be the wrong one.
+/// Timeout for probing a port that may be the wrong one.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The cluster's nodes, and an id for this one. `at` is the client URL or the peer URL of one of them.
+/// Returns the cluster's nodes and an unused node id. `seed_url` is the client URL or the peer URL of any node.
 ///
 /// The nodes' addresses go into the new configuration, so one of them must work from here. A node that has just moved lists
 /// its old address for a moment.
@@ -109,7 +108,7 @@ pub(super) fn check_is_reachable(address: &Address, cluster: &Members) -> Result
     Ok(())
 }
 
-/// Has this node taken in, where it is not yet, and says what comes next.
+/// Adds this node to the cluster unless it has already joined, and prints the next steps.
 pub(super) async fn join(
     session: &Session,
     folder: &Folder,
@@ -146,7 +145,7 @@ pub(super) async fn join(
                         .hint("then stop this process and run the same command again"));
                 }
             }
-            // Another machine is just being taken in, or nobody leads.
+            // Another machine is joining, or there is no leader.
             Err(error) => tracing::debug!(%error, "this node has not joined yet"),
         }
         tokio::time::sleep(PAUSE).await;

@@ -39,23 +39,23 @@ use ringmaster_telemetry::{LogLines, start_logging};
 use ringmaster_trust::CertificateAuthority;
 use ringmaster_types::injected_bug;
 
-/// How long `serve` may take to admit its own file server.
+/// Lifetime of the join token that `serve` creates for its own file server.
 const OWN_TOKEN_MS: u64 = 60 * 60 * 1000;
 
-/// A server that runs.
+/// Handles to await, stop and reload a running server.
 struct Running {
-    /// Ends when the server has stopped by itself, with the reason.
+    /// Resolves with the reason if the server stops on its own.
     stopped: BoxFuture<'static, anyhow::Error>,
-    /// Lets it finish what it has in hand, and stops it.
+    /// Stops the server after its in-flight requests have finished.
     stop: BoxFuture<'static, anyhow::Result<()>>,
-    /// What SIGHUP has it read again, where it has that.
+    /// Reloads the cluster secret and the TLS certificate on SIGHUP. `None` for a file server.
     reload: Option<ringmaster_directory::Reload>,
-    /// Has SIGHUP apply `server.data_dirs`, if the server was started with that key.
+    /// Applies `server.data_dirs` on SIGHUP, if the server was started with that key.
     reload_disks: Option<Box<dyn Fn() + Send + Sync>>,
 }
 
 impl Running {
-    /// Both as one. This one finishes what it has in hand first, for which it may need the other.
+    /// Combines two servers. `self` is stopped first, because its in-flight requests may need `other`.
     fn with(self, other: Self) -> Self {
         Self {
             stopped: select(self.stopped, other.stopped).map(|ended| ended.factor_first().0).boxed(),
@@ -76,7 +76,7 @@ pub(super) async fn directory(args: ConfigArgs) -> Result<(), CliError> {
     mounts::DataFolder::of_directory(&args.config, &config.node.data_dir).check()?;
     let first_use = FirstUse::of_directory(&args.config, &config);
     first_use.check()?;
-    // Heard from here on: who reloads a node does not mean to end it.
+    // Handle SIGHUP before starting, so that an early reload does not terminate the node.
     let hang_up = hear(SignalKind::hangup())?;
     let started = start_directory(config).await.map(|(running, _)| running);
     serve(started.inspect(|_| first_use.mark()), Some(hang_up)).await
@@ -105,7 +105,7 @@ pub(super) fn check_directory_data(path: &Path, config: &DirectoryConfig) -> Res
     FirstUse::of_directory(path, config).check()
 }
 
-/// The same for a file server. Also fails if its join token is unusable.
+/// Like `check_directory_data`, for a file server. Also fails if its join token is unusable.
 pub(super) fn check_file_server_data(path: &Path, config: &FileServerConfig) -> Result<(), CliError> {
     let join_token = config.cluster.join_token_file.as_deref().map(read_token).transpose()?.flatten();
     if !config.server.data_dirs.is_empty() {
@@ -115,7 +115,7 @@ pub(super) fn check_file_server_data(path: &Path, config: &FileServerConfig) -> 
     FirstUse::of_file_server(path, config, join_token.as_ref()).check()
 }
 
-/// What every server does first.
+/// Process-wide setup that all servers share.
 fn prepare(log: &Log, test: &Test) -> Result<(), CliError> {
     logging(log)?;
     plant(test);
@@ -201,7 +201,7 @@ fn own_token(secret: &ClusterSecret, replaces: Option<ServerUuid>) -> anyhow::Re
     Ok(JoinToken { authority, id, ends_ms, replaces }.sign(secret))
 }
 
-/// A token that is used up may be deleted: the file server is known then.
+/// Returns `None` if the file is missing: a token may be deleted once the file server has joined.
 fn read_token(file: &Path) -> anyhow::Result<Option<SignedToken>> {
     let text = match ringmaster_platform::local::read_secret(file) {
         Ok(text) => text,
@@ -211,7 +211,7 @@ fn read_token(file: &Path) -> anyhow::Result<Option<SignedToken>> {
     text.parse().map(Some).with_context(|| format!("{} does not contain a join token", file.display()))
 }
 
-/// Before anything is touched on the disk.
+/// Binds a listener. Call it before anything on disk is modified.
 async fn bind(address: SocketAddr, key: &str) -> anyhow::Result<TcpListener> {
     TcpListener::bind(address).await.map_err(|error| cannot_listen(address, key, &error))
 }
@@ -220,7 +220,7 @@ async fn watched(listen: SocketAddr, token_file: Option<&Path>) -> anyhow::Resul
     Monitoring::new(bind(listen, "metrics.listen").await?, token_file)
 }
 
-/// The same for a socket that listens only later.
+/// Binds a socket that starts listening later.
 fn reserve(address: SocketAddr, key: &str) -> anyhow::Result<TcpSocket> {
     listening::reserve(address).map_err(|error| cannot_listen(address, key, &error))
 }
@@ -230,10 +230,11 @@ fn cannot_listen(address: SocketAddr, key: &str, error: &std::io::Error) -> anyh
     anyhow::anyhow!("{problem}; {fix}")
 }
 
-/// Runs a server until a signal ends it, or it ends by itself. What `hang_up` hears, where it is given, ends nothing.
+/// Runs a server until SIGTERM or SIGINT, or until it stops on its own. If `hang_up` is given, SIGHUP triggers a
+/// reload.
 ///
-/// systemd is told that a directory node is ready once it listens, and not once it can serve: for that it needs a majority,
-/// and a unit must not fail because another machine is down. Whether it can serve is asked at `/readyz`.
+/// Readiness is reported to systemd as soon as a directory node listens. Serving needs a quorum, and a unit must not
+/// fail because another machine is down. `/readyz` reports whether the node can serve.
 async fn serve(started: anyhow::Result<Running>, mut hang_up: Option<Signal>) -> Result<(), CliError> {
     let Running { mut stopped, stop, reload, reload_disks } = started.map_err(|error| failed(&error))?;
     let mut terminate = hear(SignalKind::terminate())?;
@@ -263,7 +264,7 @@ async fn serve(started: anyhow::Result<Running>, mut hang_up: Option<Signal>) ->
     systemd::tell("STOPPING=1");
     tokio::select! {
         result = stop => result.map_err(|error| failed(&error)),
-        // A second signal is from somebody who does not want to wait.
+        // A second signal skips the graceful shutdown.
         _ = either(&mut terminate, &mut interrupt) => {
             Err(CliError::refused("stopped at the second signal, without finishing the requests in flight"))
         }
@@ -281,8 +282,8 @@ async fn either(terminate: &mut Signal, interrupt: &mut Signal) -> &'static str 
     }
 }
 
-/// A panic in a request ends that request. One on a thread of consensus would leave a node that answers and no longer
-/// takes part: it ends the process, and the others go on.
+/// Aborts the process if a Raft thread panics, so that the other nodes take over. Otherwise the node would keep
+/// responding without taking part in consensus. A panic in a request fails only that request.
 fn end_on_panic_in_consensus() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -312,7 +313,7 @@ fn wrong(path: &Path, error: &ConfigError) -> CliError {
     CliError::usage(format!("{} is invalid:\n  {}", path.display(), error.lines().join("\n  ")))
 }
 
-/// The whole chain of causes: this is where a server's last error is told.
+/// Includes the full chain of causes, because a server's fatal error is reported only here.
 fn failed(error: &anyhow::Error) -> CliError {
     CliError::refused(format!("{error:#}"))
 }

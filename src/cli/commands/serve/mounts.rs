@@ -9,16 +9,17 @@ use std::path::{Path, PathBuf};
 use crate::error::CliError;
 use ringmaster_platform::local;
 
-/// In the folder of `serve`: from now on only the markers count, so that moving them aside has an effect.
+/// Once this file exists in the folder of `serve`, earlier use is inferred only from the markers, so that moving them
+/// aside has an effect.
 const HAS_MARKERS: &str = ".has-markers";
 
-/// The data directory of one server.
+/// The data directory of one server, and its marker file.
 pub(super) struct DataFolder<'a> {
     path: &'a Path,
     marker: PathBuf,
     /// The file that the server creates at its first start.
     identity: &'static str,
-    /// What to do if the folder is permanently lost.
+    /// The advice to print for a permanently lost folder.
     remedy: &'static str,
 }
 

@@ -1,4 +1,4 @@
-//! `serve --restore`: fills a new folder from a backup before its users' ports open.
+//! `serve --restore`: fills a new folder from a backup before the client ports open.
 //!
 //! The servers first run with those ports elsewhere, so that nobody sees an empty cluster or signs up in it. Then the
 //! process replaces itself, because a node cannot be started twice in one process.
@@ -24,7 +24,7 @@ use ringmaster_protocol::key_ring::KeyRing;
 
 /// Exists while a restore is unfinished, and holds the path of its backup.
 const RESTORING: &str = "restoring";
-/// The same file after the restore, so that `--restore` may stay in a service definition.
+/// The marker's name after the restore, which lets `--restore` stay in a service definition.
 const RESTORED: &str = "restored";
 /// How long a new cluster may take to elect its only node and create its data key.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -61,7 +61,8 @@ fn marker(folder: &Folder, name: &str) -> Result<Option<String>, CliError> {
     }
 }
 
-/// Restores `backup` and starts this command anew. Returns only on failure; running it again continues.
+/// Restores `backup` and re-executes this command. Returns only on failure; running the command again resumes the
+/// restore.
 pub(super) async fn run(
     backup: &Path,
     args: &ServeArgs,

@@ -1,4 +1,4 @@
-//! The end of a start of `serve`: the signup mode, the first account, and the message with the next commands.
+//! The last steps of starting `serve`: the signup mode, the first account, and the message with the next commands.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -23,13 +23,12 @@ use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::setup::SetupCode;
 
 const POLL: Duration = Duration::from_millis(20);
-/// Between two attempts to change the policy.
+/// Interval between attempts to change the policy.
 const RETRY: Duration = Duration::from_millis(200);
 /// The longest wait for a new address or a new file server to be recorded, which takes about a second. If it fails, the
 /// servers log why.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The start message.
 #[derive(Serialize)]
 struct Welcome {
     url: String,
@@ -52,7 +51,8 @@ pub(super) async fn wait_for_logins(node: &Node) {
     }
 }
 
-/// Whether the cluster still lists this node at an earlier address. It gives that to logins, file servers and joining machines.
+/// Whether the cluster still records an earlier address for this node. Logins, file servers and joining machines
+/// receive the recorded address.
 pub(super) fn has_moved(config: &DirectoryConfig, node: &Node) -> bool {
     node.url().is_some_and(|recorded| recorded != config.node.advertise().as_str())
 }
@@ -134,7 +134,8 @@ pub(super) async fn print(
     Ok(())
 }
 
-/// With the host name of the peer URL if both listen on the same address, because the certificate has only that name.
+/// Returns the S3 URL. It uses the peer URL's host name if both listen on the same address, because the certificate has
+/// only that name.
 fn s3_url(config: &DirectoryConfig) -> Option<String> {
     let (listen, peer) = (config.s3.listen?, config.node.peer_advertise());
     let url = BaseUrl::of(listen, config.tls().is_some()).as_str().to_owned();
@@ -206,7 +207,7 @@ async fn claim(directory: &Directory, secret: &ClusterSecret, password: &str) ->
     let signup = Signup { username: ADMIN.to_owned(), password: password.to_owned(), setup_code, invite: None };
     match directory.signup(&signup).await {
         Ok(_) => Ok(true),
-        // By a start that ended before it could say so, or by somebody in a browser.
+        // An interrupted start or a browser signup has already created the first account.
         Err(error) if matches!(error.code(), Some(Code::AlreadyExists | Code::Forbidden)) => Ok(false),
         Err(error) => Err(error.into()),
     }

@@ -1,4 +1,4 @@
-//! One file from one side to the other, unless it is there already.
+//! Transfers one file to the destination, unless it is already identical there.
 
 use std::path::Path;
 
@@ -22,13 +22,13 @@ use ringmaster_protocol::fs::InodeKind;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::versions::Copy;
 
-/// How often a file that somebody else changes meanwhile is compared anew.
+/// Maximum attempts to compare and upload a file whose remote copy changes concurrently.
 const LOOKS: u32 = 3;
 
-/// How files are compared and carried.
+/// Compares and transfers files.
 pub(super) struct Carrier<'a> {
     pub(super) directory: &'a Directory,
-    /// Whatever sizes and times say.
+    /// Compare checksums even if size and modification time match.
     pub(super) by_checksum: bool,
     pub(super) dry_run: bool,
     pub(super) preserve: bool,
@@ -36,7 +36,7 @@ pub(super) struct Carrier<'a> {
     pub(super) readability: ReadabilityCheck,
 }
 
-/// A file of this machine as the walk has found it.
+/// A local file's metadata at the time of the walk.
 #[derive(Clone, Copy)]
 struct Local<'a> {
     path: &'a Path,
@@ -47,7 +47,7 @@ struct Local<'a> {
 impl Carrier<'_> {
     /// Returns the file's size if it was transferred, or would be, and `None` if both sides are equal.
     ///
-    /// With an `objection`, a local file that differs is not replaced, and the objection is returned.
+    /// With a `veto`, a local file that differs is not replaced, and that error is returned.
     pub(super) async fn carry(&self, pair: &Pair, objection: Option<CliError>) -> Result<Option<u64>, CliError> {
         let Pair { at, from, to, .. } = pair;
         let objection = objection.filter(|_| to.is_some() && matches!(at.to, Side::Here(_)));
@@ -118,7 +118,7 @@ impl Carrier<'_> {
             };
             match stored.map_err(CliError::from) {
                 Ok(stat) => return Ok(stat.size),
-                // Somebody was faster: a run before this one that was broken off, for one.
+                // Another writer changed the file first, for example an interrupted earlier run.
                 Err(error) if look < LOOKS && is_of_another(&error) => {
                     there = match self.directory.stat(&name).await.map_err(CliError::from) {
                         Ok(stat) => Some(stat),
@@ -148,7 +148,8 @@ impl Carrier<'_> {
             && self.are_same(found, stat).await?
         {
             if let Some(at) = modified.filter(|_| !self.dry_run && found.modified != modified) {
-                // So that the next run need not read it. Where it may not be set, that run reads it.
+                // Set the time so that the next run need not hash the file. If this fails, the next run hashes it
+                // again.
                 local::try_set_modified(to, at.0);
             }
             if let Some(mode) = pair.mode.filter(|_| !self.dry_run) {
@@ -200,7 +201,7 @@ impl Carrier<'_> {
             && self.readability.is_readable(self.directory, source).await?)
     }
 
-    /// By size and time, and by the digest where only the time differs.
+    /// Compares by size and time, and by digest if only the time differs or `--checksum` is given.
     async fn are_same(&self, local: Local<'_>, stat: &Stat) -> Result<bool, CliError> {
         let same_time = local.modified.is_some() && local.modified == changed_at(stat);
         if stat.size != Some(local.size) {
@@ -234,7 +235,7 @@ impl Carrier<'_> {
     }
 }
 
-/// Whether it is refused because the file is not as it was listed.
+/// Whether the write was refused because the file has changed since it was listed.
 fn is_of_another(error: &CliError) -> bool {
     [Code::AlreadyExists, Code::VersionConflict, Code::NotFound].into_iter().any(|code| error.is(code))
 }

@@ -28,7 +28,8 @@ pub(super) struct Deletion {
     recursive: bool,
 }
 
-/// A walk that finds the entries to delete. It ends at the first error, because an unreadable entry is not an absent one.
+/// A walk that finds the entries to delete. It ends at the first error, because an unreadable source entry must not be
+/// treated as absent.
 struct LeftOver<'a> {
     run: &'a Run<'a>,
     trees: Trees,
@@ -59,7 +60,8 @@ impl LeftOver<'_> {
                         self.trees.keep();
                         continue;
                     }
-                    // Otherwise a directory of the cluster is deleted as one entry, and can be restored as one.
+                    // Without exclude patterns, a remote directory is instead deleted as one entry, so that it can be
+                    // restored as one.
                     (None, Some(What::Directory)) if !excludes.is_empty() || matches!(at.to, Side::Here(_)) => {
                         self.trees.enter(names, at, false, true);
                         continue;
@@ -155,7 +157,7 @@ impl Run<'_> {
         Ok(plan)
     }
 
-    /// Whether the source has nothing to transfer, as a mount point without its disk, or a newly formatted disk.
+    /// Whether the source has nothing to transfer, like a mount point without its disk, or a newly formatted disk.
     async fn is_source_empty(&self, at: &At) -> Result<bool, CliError> {
         let mut entries = at.from.entries(self.directory, self.args.preserve);
         while let Some(entry) = entries.try_next().await? {
@@ -174,7 +176,7 @@ impl Run<'_> {
             match at {
                 Side::Here(path) => {
                     if self.args.preserve && names.len() > 1 {
-                        // An earlier run may have made its directory read-only.
+                        // An earlier run may have made the parent directory read-only.
                         self.modes.open(folder_of(&path), None)?;
                     }
                     blocking(move || {
@@ -186,7 +188,7 @@ impl Run<'_> {
                 }
                 Side::Cluster(place) => {
                     let file = match &what {
-                        // By id, so that a file that has taken its place since is not deleted.
+                        // Delete by id, so that a file that has since replaced this one is not deleted.
                         What::Stored(stat) | What::StoredLink(stat) => {
                             FileName { file_id: Some(stat.file_id), ..FileName::default() }
                         }

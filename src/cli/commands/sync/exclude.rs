@@ -1,4 +1,4 @@
-//! The entries that a run leaves alone on both sides.
+//! Exclude patterns: the entries that a sync ignores on both sides.
 
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -77,7 +77,8 @@ impl Excludes {
         self.matches(&path) || local.is_some_and(|local| local != path && self.matches(local))
     }
 
-    /// An objection to destroying an entry, if another reading of a pattern would exclude it or one of its parents.
+    /// Returns an error that forbids deleting or overwriting an entry, if another interpretation of a pattern would
+    /// exclude it or one of its parents.
     pub(super) fn doubt(&self, names: &[String]) -> Option<CliError> {
         self.patterns.iter().filter(|pattern| !pattern.doubts.is_empty()).find_map(|pattern| {
             let mut paths = (1..=names.len()).map(|end| names[..end].join("/"));
@@ -101,7 +102,7 @@ async fn resolve(pattern: &mut Exclude, spelling: &str, at: &At, directory: &Dir
     if below.is_empty() && !leads_up && !is_rooted && !is_local_path {
         return Ok(());
     }
-    // Read as a path below both trees it can match, and that reading comes first.
+    // If the pattern can match as a path relative to the roots, that interpretation takes precedence.
     if !leads_up && (at.from.has(directory, first).await? || at.to.has(directory, first).await?) {
         pattern.doubts.extend(below);
     } else if !below.is_empty() {

@@ -15,7 +15,7 @@ const MAX_ALTERNATIVES: usize = 1024;
 /// A glob for a name at any depth or, if it has a slash, for a path below the source and the destination.
 #[derive(Clone, Debug)]
 pub(super) struct Glob {
-    /// As typed, and in Unicode normal form C if that differs.
+    /// The pattern as typed, and in Unicode normal form C if that differs.
     forms: Vec<Pattern>,
     of_path: bool,
 }
@@ -53,7 +53,8 @@ pub(super) struct Exclude {
     /// The text itself, and the alternatives of its braces.
     pub(super) spellings: Vec<String>,
     pub(super) globs: Vec<Glob>,
-    /// Other readings that the user may have meant. They exclude nothing, but `sync` refuses to destroy what they match.
+    /// Other interpretations that the user may have meant. They exclude nothing, but `sync` refuses to delete or
+    /// overwrite entries that match them.
     pub(super) doubts: Vec<Glob>,
 }
 
@@ -119,7 +120,7 @@ fn innermost_list(text: &str) -> Option<Vec<usize>> {
     None
 }
 
-/// What the text means in the syntax of other programs. Here, all of these characters are parts of names.
+/// Returns the meanings of the text in other programs' syntax. In this syntax, all of these characters are literal.
 fn doubts(text: &str) -> Vec<Glob> {
     let mut readings = vec![
         text.trim().trim_matches(['"', '\'']).to_owned(),

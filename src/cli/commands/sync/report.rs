@@ -1,4 +1,4 @@
-//! What a sync says of what it does.
+//! The output of `sync`: one line per change, and a summary.
 
 use std::fmt;
 
@@ -21,7 +21,7 @@ pub(super) enum Action {
 }
 
 impl Action {
-    /// How files come from one side to the other.
+    /// Returns the transfer action for this source and destination.
     pub(super) const fn between(at: &At) -> Self {
         match (&at.from, &at.to) {
             (Side::Here(_), _) => Self::Send,
@@ -48,11 +48,11 @@ impl Action {
     }
 }
 
-/// One thing that was done, or would be.
+/// One change that was made, or would be in a dry run.
 #[derive(Serialize)]
 pub(super) struct Change<'a> {
     pub(super) action: Action,
-    /// Below both directories.
+    /// Relative to the two roots.
     pub(super) path: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) bytes: Option<u64>,
@@ -65,16 +65,16 @@ impl fmt::Display for Change<'_> {
     }
 }
 
-/// All that was done, or would be.
+/// The totals of a run or a dry run.
 #[derive(Serialize)]
 pub(super) struct Summary {
-    /// How the files came.
+    /// The direction of the transfers.
     pub(super) action: Action,
     files: u64,
     bytes: u64,
-    /// Files that both sides had.
+    /// Number of files that were already identical.
     same: u64,
-    /// A directory of the cluster that went as a whole is one.
+    /// Number of deleted entries. A remote directory that is deleted recursively counts once.
     pub(super) deleted: u64,
     dry_run: bool,
 }
@@ -84,7 +84,7 @@ impl Summary {
         Self { action, files: 0, bytes: 0, same: 0, deleted: 0, dry_run }
     }
 
-    /// One more file: its bytes, where they had to be carried.
+    /// Counts one file. `transferred` is its size, or `None` if it was unchanged.
     pub(super) const fn count(&mut self, carried: Option<u64>) {
         match carried {
             Some(bytes) => {

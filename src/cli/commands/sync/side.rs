@@ -1,4 +1,4 @@
-//! The two sides of a sync: a directory of this machine or one of the cluster.
+//! The two sides of a sync, each a local or a remote directory.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use ringmaster_protocol::api::Stat;
 use ringmaster_protocol::fs::Posix;
 use ringmaster_protocol::problem::Code;
 
-/// A side as the user names it. What has a colon in front of its first slash is in the cluster, as with scp.
+/// The FROM or TO argument. A path with a colon before its first slash is remote, as with scp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Named {
     Here(PathBuf),
@@ -52,14 +52,14 @@ impl FromStr for Named {
     }
 }
 
-/// A directory on one of the sides.
+/// A local or remote path on one side of a sync.
 #[derive(Clone, Debug)]
 pub(super) enum Side {
     Here(PathBuf),
     Cluster(Place),
 }
 
-/// What a side has under one name.
+/// A directory entry on one side.
 #[derive(Debug)]
 pub(super) struct Entry {
     pub(super) name: String,
@@ -71,16 +71,14 @@ pub(super) struct Entry {
 #[derive(Debug)]
 pub(super) enum What {
     Directory,
-    /// A file of this machine.
     File {
         size: u64,
         modified: Option<WallTime>,
     },
-    /// A file of the cluster.
     Stored(Box<Stat>),
-    /// With `--preserve`: a symbolic link of this machine.
+    /// Only with `--preserve`.
     Link,
-    /// With `--preserve`: a symbolic link of the cluster.
+    /// Only with `--preserve`.
     StoredLink(Box<Stat>),
     /// A device, a pipe, a socket, or a link that is not preserved.
     Other(LocalKind),
@@ -92,7 +90,7 @@ pub(super) enum What {
 pub(super) type Entries = stream::BoxStream<'static, Result<Entry, CliError>>;
 
 impl Side {
-    /// What is in this directory. Of the cluster it holds a page, of this machine all names.
+    /// Lists this directory. A remote listing holds one page in memory, and a local listing all names.
     pub(super) fn entries(&self, directory: &Directory, preserves: bool) -> Entries {
         match self {
             Self::Here(folder) => of_folder(folder.clone(), preserves).boxed(),

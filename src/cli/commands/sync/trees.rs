@@ -1,5 +1,5 @@
-//! Both trees at once: each directory's names of one side beside those of the other, both in order, as two sorted lists are
-//! merged. So neither tree is ever held as a whole.
+//! Walks both trees together, merging the sorted listings of each directory. Neither tree is ever held in memory
+//! completely.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
@@ -12,10 +12,10 @@ use crate::error::CliError;
 use crate::spelling::{collision, composed, exists, fold};
 use ringmaster_client::Directory;
 
-/// What the two sides have under the same names. At least one has something.
+/// The source and destination entries at one relative path. At least one of them exists.
 #[derive(Debug)]
 pub(super) struct Pair {
-    /// They lead to it from where the trees begin.
+    /// The path components below the roots.
     pub(super) names: Vec<String>,
     pub(super) at: At,
     pub(super) from: Option<What>,
@@ -24,11 +24,11 @@ pub(super) struct Pair {
     pub(super) is_respelled: bool,
     /// With `--preserve`: the mode of `from`.
     pub(super) mode: Option<u32>,
-    /// There is such a mode, and `to` does not have it.
+    /// Whether `mode` is set and differs from the mode of `to`.
     pub(super) mode_differs: bool,
 }
 
-/// A place on both sides. Where `from` has nothing of that name, its directory.
+/// The paths of an entry on both sides. If the source lacks the entry, `from` is its nearest existing ancestor.
 #[derive(Clone, Debug)]
 pub(super) struct At {
     pub(super) from: Side,
@@ -39,16 +39,16 @@ pub(super) struct At {
 #[derive(Debug)]
 pub(super) enum Step {
     Pair(Pair),
-    /// A directory that was entered has nothing more.
+    /// The end of a directory that was entered.
     End {
         names: Vec<String>,
         at: At,
-        /// The second side alone has it, and nothing in it is to be kept.
+        /// The directory exists only in the destination, and nothing in it must be kept.
         is_left_over: bool,
     },
 }
 
-/// A walk in depth. Whoever takes a pair of directories says whether it is entered.
+/// A depth-first walk of both trees. The caller descends into a directory by calling `enter`.
 pub(super) struct Trees {
     directory: Directory,
     preserves: bool,
@@ -69,14 +69,14 @@ struct Level {
 }
 
 impl Trees {
-    /// `to_is_there` is false where the second tree is still to be made.
+    /// `to_exists` is false if the destination did not exist before this run.
     pub(super) fn new(directory: &Directory, at: At, to_is_there: bool, preserves: bool) -> Self {
         let mut trees = Self { directory: directory.clone(), preserves, open: Vec::new() };
         trees.enter(Vec::new(), at, true, to_is_there);
         trees
     }
 
-    /// Goes on in a directory; `from` and `to` say on which sides there is one.
+    /// Descends into a directory. `from` and `to` say on which sides it exists.
     pub(super) fn enter(&mut self, names: Vec<String>, at: At, from: bool, to: bool) {
         let is_left_over = !from;
         let entries = |side: &Side, is_there: bool| -> Entries {
@@ -88,12 +88,13 @@ impl Trees {
         self.open.push(Level { names, at, from, to, unmatched, respelled, is_left_over });
     }
 
-    /// Something in the present directory stays, and so do the directories above it.
+    /// Marks the current directory and its ancestors as not extraneous, because an entry in it is kept.
     pub(super) fn keep(&mut self) {
         self.open.iter_mut().for_each(|level| level.is_left_over = false);
     }
 
-    /// Nothing at the end. After an error it goes on with what can still be had; who deletes by what is missing must not.
+    /// Returns `None` at the end. The walk can continue after an error, but a caller that deletes entries missing from
+    /// the source must stop.
     pub(super) async fn next(&mut self) -> Option<Result<Step, CliError>> {
         let level = self.open.last_mut()?;
         let step = level.next().await.transpose();
@@ -136,7 +137,7 @@ impl Level {
         Ok(None)
     }
 
-    /// The entries with the next name in order; neither at the end.
+    /// Returns both sides' entries for the next name in order, or `(None, None)` at the end.
     async fn merge(&mut self) -> Result<(Option<Entry>, Option<Entry>), CliError> {
         let first = match (self.from.as_mut().peek().await, self.to.as_mut().peek().await) {
             (None, None) => return Ok((None, None)),

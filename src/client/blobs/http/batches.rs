@@ -1,8 +1,7 @@
-//! Small copies on their way: what waits for one server goes there in one call, what is to be read there comes in one, and what
-//! is to be deleted there is deleted by one.
+//! Batches small writes, reads and deletions: queued items of one kind for one server are sent in a single call.
 //!
-//! Nobody waits for a timer. What comes while calls are under way makes up the next one. So a lone copy goes at once, and
-//! sixty share the head, the encryption and the sync of one.
+//! There is no batching timer. Items that arrive while calls are in flight form the next batch. A lone copy is
+//! therefore sent at once, while sixty share the headers, encryption and sync of one call.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -30,30 +29,29 @@ use ringmaster_trust::{Identity, Post};
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, CopyId};
 
-/// Calls that one server has in hand at a time, of those that ask it for something.
+/// Concurrent calls per server for reads, and likewise for deletions.
 const UNDER_WAY: usize = 2;
-/// And of those that bring it copies: while it syncs, the next ones come together. With a second call they are half as many in
-/// each, and all that a call costs is paid twice.
+/// Concurrent write calls per server. The next batch accumulates while the server syncs; a second call would halve the
+/// batches and double the per-call cost.
 const BRINGING: usize = 1;
-/// Who has waited so long behind them begins one more, on another connection: theirs may be dead. Eyeballed: a disk that turns has
-/// synced by then.
+/// After waiting this long, a caller starts one extra call on another connection, in case the current ones are dead. An
+/// estimate: a spinning disk has synced by then.
 const OVERTAKE_AFTER: Duration = Duration::from_millis(250);
-/// The most calls of all three kinds to one server at a time.
+/// Maximum concurrent calls of all three kinds to one server.
 pub(super) const CONNECTIONS: usize = (BRINGING + 1) + 2 * (UNDER_WAY + 1);
 
 type Answer<A> = Result<A, BlobError>;
 
-/// A copy to be deleted.
 pub(super) struct Deletion {
     pub(super) copy: (BlobId, CopyId),
-    /// The log position at which it is garbage; `None` for a copy that this node made and takes back.
+    /// The log position at which the copy is garbage; `None` if this node is rolling back its own write.
     pub(super) position: Option<LogPosition>,
 }
 
-/// What waits for each server, and what it is answered with. A clone shares it.
+/// Per-server queues of items `T` with results `A`. Clones share the queues.
 pub(super) struct Batches<T, A> {
     queues: Arc<Mutex<HashMap<ServerAddress, Queue<T, A>>>>,
-    /// Calls that one server has in hand at a time.
+    /// Limit on concurrent calls per server.
     at_once: usize,
 }
 
@@ -68,24 +66,24 @@ struct Queue<T, A> {
     under_way: usize,
 }
 
-/// Whoever wants it waits with it, which bounds the queue.
+/// An item waiting for a batch. Its caller waits too, which bounds the queue.
 struct Waiting<T, A> {
     what: T,
     bytes: u64,
-    /// Of the request on whose behalf it is.
+    /// The id of the request that submitted the item.
     request_id: Option<Arc<str>>,
     answer: oneshot::Sender<Answer<A>>,
 }
 
-/// What one call is made of.
+/// The items of one call and the channels for their results.
 struct Taken<T, A> {
     what: Vec<T>,
-    /// As [`REQUEST_IDS`].
+    /// The value of the [`REQUEST_IDS`] header.
     request_ids: String,
     answers: Vec<oneshot::Sender<Answer<A>>>,
 }
 
-/// Stands for a call that is under way.
+/// A permit for one call in flight to a server.
 struct Place<T, A> {
     batches: Batches<T, A>,
     to: ServerAddress,
@@ -93,8 +91,8 @@ struct Place<T, A> {
 }
 
 impl<T, A> Place<T, A> {
-    /// What the next call is made of; what nobody waits for any more is left out. Where nothing is left the place ends, in the
-    /// same step: whatever comes after that finds it free.
+    /// Dequeues the next batch, skipping cancelled items. If none are left, releases the slot under the same lock, so
+    /// that a later item finds the slot free.
     fn take(&mut self) -> Option<Taken<T, A>> {
         let batches = self.batches.clone();
         let mut queues = batches.queues();
@@ -119,7 +117,7 @@ impl<T, A> Place<T, A> {
         Some(Taken { what, request_ids, answers })
     }
 
-    /// Ends where it was overtaken, so that there are no more calls at a time than before.
+    /// Releases the slot if an overtaking call has exceeded the limit. Returns whether the slot is released.
     fn gives_way(&mut self) -> bool {
         let batches = self.batches.clone();
         let mut queues = batches.queues();
@@ -135,16 +133,16 @@ impl<T, A> Place<T, A> {
         {
             queue.under_way -= 1;
             if queue.under_way == 0 {
-                // Something is left only where a call was cut short, and then it is told so.
+                // Items remain only if a call was interrupted. Dropping them reports that to their callers.
                 queues.remove(&self.to);
             }
         }
     }
 
-    /// Makes calls for as long as something waits.
+    /// Sends batches until the queue is empty.
     async fn work(mut self, call: impl AsyncFn(&ServerAddress, &[T], String) -> Result<Vec<Answer<A>>, BlobError>) {
         loop {
-            // Requests come in bursts. Those that are here already go along, and not behind the first one.
+            // Requests arrive in bursts. Yield so that those already received join this batch.
             tokio::task::yield_now().await;
             let Some(Taken { what, request_ids, answers }) = self.take() else { return };
             let begun = Instant::now();
@@ -154,7 +152,7 @@ impl<T, A> Place<T, A> {
                     Ok(outcomes) => outcomes.next().unwrap_or_else(|| Err(cut_short(&self.to))),
                     Err(error) => Err(error.clone()),
                 };
-                // Whoever gave up is gone.
+                // The caller may have cancelled.
                 drop(answer.send(outcome));
             }
             if begun.elapsed() >= OVERTAKE_AFTER && self.gives_way() {
@@ -174,23 +172,20 @@ impl<T, A> Drop for Place<T, A> {
 }
 
 impl<T, A> Batches<T, A> {
-    /// Of what is asked of servers.
     pub(super) fn asking() -> Self {
         Self { queues: Arc::default(), at_once: UNDER_WAY }
     }
 
-    /// Of what is brought to them.
     pub(super) fn bringing() -> Self {
         Self { queues: Arc::default(), at_once: BRINGING }
     }
 
     fn queues(&self) -> MutexGuard<'_, HashMap<ServerAddress, Queue<T, A>>> {
-        // Each change is one step.
         self.queues.lock()
     }
 
-    /// Has something wait for its call, and gives what became of it. `work` makes the calls of a place, in a task of its own:
-    /// whoever hangs up cancels his own part alone.
+    /// Queues an item and returns its result. `work` makes a slot's calls in a separate task, so a caller that
+    /// disconnects cancels only its own item.
     async fn submit<W: Future<Output = ()> + Send + 'static>(
         &self,
         to: &ServerAddress,
@@ -211,7 +206,7 @@ impl<T, A> Batches<T, A> {
         }
     }
 
-    /// Puts something in the queue, and gives a place for its call where that can begin now.
+    /// Queues an item and returns a slot if a call can start now.
     fn add(&self, to: &ServerAddress, waiting: Waiting<T, A>) -> Option<Place<T, A>> {
         let mut queues = self.queues();
         let queue = queues.entry(to.clone()).or_insert_with(|| Queue { waiting: VecDeque::new(), under_way: 0 });
@@ -240,7 +235,7 @@ impl HttpBlobs {
         self.puts.submit(&to, (copy, bytes), self.request_id.clone(), work).await
     }
 
-    /// Nothing where it has to be asked for by itself.
+    /// Returns `None` if the range must be requested in a call of its own.
     pub(super) async fn do_get_small(self, from: ServerAddress, part: Part) -> Answer<Option<OpenCopy>> {
         let work = |place: Place<_, _>| {
             let this = self.clone();
@@ -257,7 +252,7 @@ impl HttpBlobs {
         self.deletions.submit(&at, (deletion, 0), self.request_id.clone(), work).await
     }
 
-    /// What became of each copy, in their order.
+    /// Returns one result per copy, in order.
     async fn put_batch(
         &self,
         to: &ServerAddress,
@@ -277,7 +272,7 @@ impl HttpBlobs {
         Ok(copies.iter().zip(outcomes).map(outcome).collect())
     }
 
-    /// The bytes of each part, in their order.
+    /// Returns the data of each range, in order.
     async fn get_batch(
         &self,
         from: &ServerAddress,
@@ -303,7 +298,7 @@ impl HttpBlobs {
         Ok(parts.iter().zip(outcomes).map(outcome).collect())
     }
 
-    /// What became of each copy, in their order.
+    /// Returns one result per deletion, in order.
     async fn delete_batch(
         &self,
         at: &ServerAddress,
@@ -388,7 +383,7 @@ mod tests {
                 if all.contains(&13) {
                     return Err(cut_short(at));
                 }
-                // One that answers for some of them.
+                // Simulates a server that returns results for only some items.
                 Ok(all.iter().take_while(|one| **one != 17).map(|one| Ok(one * 2)).collect())
             })
         };
@@ -405,7 +400,7 @@ mod tests {
         soon(4).await.expect_err("a server that hangs gets no more calls");
     }
 
-    /// Also what comes just when a call has found that nothing is left.
+    /// Includes items that arrive just after a call has found the queue empty.
     #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
     async fn nothing_waits_for_ever_and_each_hears_of_its_own() {
         let batches = Batches::asking();

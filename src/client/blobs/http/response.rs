@@ -1,4 +1,4 @@
-//! Reading a file server's answers: who answers, with what, or why not.
+//! Parses a file server's responses: its identity, results and errors.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use ringmaster_protocol::problem::{Code, Problem};
 use ringmaster_trust::SendError;
 use ringmaster_types::{ClusterId, CopyId, Epoch, ServerId, Sha256};
 
-/// The largest JSON answer is a full inventory page.
+/// The largest JSON response is a full inventory page.
 const MAX_ANSWER_BYTES: usize = 1024 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The server that is expected to answer.
+/// The server identity that responses are checked against.
 pub(super) struct Receiver {
     cluster_id: ClusterId,
     server_id: ServerId,
@@ -31,14 +31,14 @@ impl Receiver {
         Self { cluster_id, server_id: at.server_id, epoch: at.epoch }
     }
 
-    /// Of an answer with the whole blob.
+    /// The length of a response that holds the entire blob.
     pub(super) fn whole_length(&self, response: &Response) -> Result<u64, BlobError> {
         header(response, header::CONTENT_LENGTH.as_str())
             .and_then(|text| text.parse().ok())
             .ok_or_else(|| self.nonsense("its response has no Content-Length"))
     }
 
-    /// Of an answer with a part. The server must have given exactly the part asked for.
+    /// The length of a range response. Fails unless the server returned exactly the requested range.
     pub(super) fn range_length(&self, response: &Response, range: &Range<u64>) -> Result<u64, BlobError> {
         let given = header(response, header::CONTENT_RANGE.as_str()).unwrap_or_default();
         let asked = format!("bytes {}-{}/", range.start, range.end - 1);
@@ -49,7 +49,7 @@ impl Receiver {
         }
     }
 
-    /// Of the whole copy, whichever part of it is in the answer.
+    /// The digest of the entire copy, even in a range response.
     pub(super) fn digest(&self, response: &Response) -> Result<Sha256, BlobError> {
         header(response, headers::SHA256)
             .and_then(parse_sha256)
@@ -85,7 +85,7 @@ impl Receiver {
         Ok(())
     }
 
-    /// The receipt that the headers of an answer to `HEAD` make.
+    /// Builds a receipt from the headers of a `HEAD` response.
     pub(super) fn receipt(&self, response: &Response) -> Result<Receipt, BlobError> {
         self.verify_headers(response)?;
         let parsed = || {
@@ -106,7 +106,7 @@ impl Receiver {
     }
 }
 
-/// What an error answer means. `blamed` is the server whose data the call was about: the source of a copy.
+/// Converts an error response. Data errors are attributed to `data_source`, which for a copy is the source server.
 pub(super) async fn failure(server_id: ServerId, blamed: ServerId, response: Response) -> BlobError {
     let status = response.status();
     if let Some(cause) = header(&response, headers::REFUSAL) {
@@ -115,7 +115,7 @@ pub(super) async fn failure(server_id: ServerId, blamed: ServerId, response: Res
     let in_header = header(&response, headers::CODE).and_then(Code::parse);
     let code = match read_json::<Problem>(server_id, response).await {
         Ok(problem) => Code::parse(&problem.code).map(|code| (code, problem.detail)),
-        // An answer to HEAD has no body.
+        // A response to HEAD has no body.
         Err(_) => in_header.map(|code| (code, code.title().to_owned())),
     };
     let Some((code, detail)) = code else {
@@ -124,7 +124,7 @@ pub(super) async fn failure(server_id: ServerId, blamed: ServerId, response: Res
     meaning(server_id, blamed, code, detail)
 }
 
-/// The same of an error that was told.
+/// Converts an error code that the server reported. Data errors are attributed to `data_source`.
 pub(super) fn meaning(server_id: ServerId, blamed: ServerId, code: Code, detail: String) -> BlobError {
     match code {
         Code::NotFound => BlobError::Missing { server_id: blamed },
@@ -151,7 +151,7 @@ pub(super) fn parse_json<T: DeserializeOwned>(server_id: ServerId, body: &[u8]) 
     serde_json::from_slice(body).map_err(|error| broken(format!("its response cannot be parsed: {error}")))
 }
 
-/// The body of an answer that has at most so many bytes.
+/// Reads a response body of at most `max_bytes`.
 async fn read_whole(server_id: ServerId, response: Response, most: usize) -> Result<Bytes, BlobError> {
     let broken = |cause: String| BlobError::Unreachable { server_id, cause };
     let mut stream = response.bytes_stream();

@@ -1,4 +1,4 @@
-//! The bytes of a blob on their way out and in. Neither way may end early without an error.
+//! Outgoing and incoming blob streams. A stream that ends early always yields an error.
 
 use std::io;
 use std::pin::Pin;
@@ -22,7 +22,7 @@ use crate::blobs::cancelled;
 use ringmaster_protocol::blob::Digests;
 use ringmaster_types::ServerId;
 
-/// What became of a body that is being sent.
+/// Records the byte count and any failure of an outgoing body.
 #[derive(Clone, Default)]
 pub(super) struct Sent(Arc<SentState>);
 
@@ -37,7 +37,7 @@ impl Sent {
         self.0.bytes.load(Ordering::Acquire)
     }
 
-    /// Why the body broke off, once.
+    /// Takes the error that interrupted the body, if any.
     pub(super) fn failure(&self) -> Option<BlobError> {
         self.0.failure.lock().take()
     }
@@ -54,8 +54,8 @@ impl Sent {
     }
 }
 
-/// The body as the HTTP client sends it. An error in it aborts the connection, so that the server never takes a part
-/// for the whole; so does another length than was announced, which the client would otherwise cut off in silence.
+/// Wraps `body` for the HTTP client. An error aborts the connection, so that the server never accepts a partial body.
+/// So does a length other than the declared one, which the client would otherwise truncate silently.
 pub(super) fn outgoing(
     body: Body,
     length: Option<u64>,
@@ -105,7 +105,7 @@ impl http_body::Body for Frames {
     }
 }
 
-/// The body of an answer. It ends in an error unless it has exactly `length` bytes, and when nothing comes for `stall`.
+/// Streams a response body. Fails unless it has exactly `length` bytes, or if no data arrives for `stall_timeout`.
 pub(super) fn complete(server_id: ServerId, length: u64, stall: Duration, response: Response) -> Body {
     let state = Some((response.bytes_stream().boxed(), 0_u64));
     stream::unfold(state, move |state| async move {

@@ -1,4 +1,5 @@
-//! Parts that a disk did not give in time are asked for again, one by one. Each takes a thread there, which users need too.
+//! Limits background reads that timed out in a batch and are retried individually. Each occupies a file server thread,
+//! which user requests need too.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,15 +9,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use ringmaster_types::ServerId;
 
-/// Eyeballed: the length of a disk's queue.
+/// An estimate of a disk's queue depth.
 const AT_ONCE: usize = 32;
 
-/// Each server has its own: a disk that hangs holds up no other one.
+/// One semaphore per server, so that a hung disk does not block reads from others.
 #[derive(Default)]
 pub(super) struct Turns(Mutex<HashMap<ServerId, Arc<Semaphore>>>);
 
 impl Turns {
-    /// The turn lasts until the answer is dropped.
     pub(super) async fn wait(&self, server_id: ServerId) -> Option<OwnedSemaphorePermit> {
         self.of(server_id).acquire_owned().await.ok()
     }

@@ -9,7 +9,7 @@ use super::*;
 const ISSUER: &str = "https://login.example.org";
 const NOW: u64 = 1_900_000_000;
 
-/// Made once with a key that nobody has any more: ring makes no keys of RSA.
+/// A token signed with a discarded key, because ring cannot generate RSA keys.
 const SIGNED: &str = "eyJhbGciOiJSUzI1NiIsImtpZCI6InIifQ.eyJpc3MiOiJodHRwczovL2xvZ2luLmV4YW1wbGUub3JnIiwiYXVkIjoicmluZ21hc3RlciIsInN\
 1YiI6IjEiLCJleHAiOjIwMDAwMDAwMDB9.ivbxRCQaWGhfif54hvXUmUYXXA_hVtqenEKhaGz7FCbwBPIp1h3wbD2NOnJfTK1RvdQVyG8T8zI-\
 DUG_UnFvjVJC6M1rdF-vAyr3n6JUuP3hJqXDuIryBgRrXWho9ynWzodRjfWSaLPbFe-TJzVqXvaPFK0u3MYt6PqrZi5wsbFCphHsyqnmmYu7KG\
@@ -24,7 +24,7 @@ fn encoded(part: impl AsRef<[u8]>) -> String {
     URL_SAFE_NO_PAD.encode(part)
 }
 
-/// An issuer with one key.
+/// An identity provider with one key.
 struct Signer {
     key: Ed25519KeyPair,
     keys: Keys,
@@ -78,7 +78,7 @@ fn a_token_says_who_it_is() {
         assert!(claims.has("roles", "b") && claims.has("on", "true") && claims.has("sub", "1"));
         assert!(!claims.has("roles", "c") && !claims.has("on", "on") && !claims.has("off", "true"));
     }
-    // The only key need not be named.
+    // A token needs no `kid` if there is only one key.
     signer.read(&signer.sign(&json!({"alg": "EdDSA"}), &claims()), None).expect("it holds");
     let several = with("aud", json!(["ringmaster", "other"]));
     signer.read(&signer.sign(&head, &several), None).expect("a program may bring it");
@@ -142,7 +142,7 @@ fn what_does_not_hold_is_refused_for_its_reason() {
     for text in ["", "a", "a.b", "a.b.c", &format!("{rest}."), rest, &"x".repeat(LONGEST + 1)] {
         assert!(matches!(signer.read(text, None), Err(Fault::Form | Fault::Signature)), "{text:.20}");
     }
-    // What the issuer does not say that it uses is not taken, though we know it.
+    // A supported algorithm is rejected if the provider does not advertise it.
     assert_eq!(super::head(&token, &["RS256".to_owned()]), Err(Fault::Algorithm));
 }
 
@@ -169,13 +169,13 @@ fn each_algorithm_is_checked() {
     assert_eq!(read_with(&point, &token, None).map(|claims| claims.subject), Ok("1".to_owned()));
 }
 
-/// A login's token comes from anybody; the set of keys from the issuer.
+/// A login token is untrusted input, and the key set comes from the identity provider.
 #[test]
 fn tokens_and_keys_that_are_bent() {
     let signer = Signer::new("k");
     let token = signer.sign(&json!({"alg": "EdDSA", "kid": "k"}), &claims());
     ringmaster_testkit::fuzz::try_text(&[&token, SIGNED], |text| {
-        // One bit of the last letter says nothing.
+        // The last base64 character has unused bits, so a changed signature may still be valid.
         let is_same =
             text.rsplit_once('.').map(|(signed, _)| signed) == token.rsplit_once('.').map(|(signed, _)| signed);
         assert!(signer.read(text, None).is_err() || is_same, "{text}");

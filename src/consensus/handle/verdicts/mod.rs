@@ -1,4 +1,5 @@
-//! What comparing this node's state with the other nodes' has shown. It does no I/O; `replicas.rs` acts on it.
+//! The results of comparing this node's state with the other nodes'. This module does no I/O; `replicas.rs` acts on the
+//! results.
 //!
 //! Only equal log indexes are compared, so lag and silence are never a disagreement. A verdict holds until either node
 //! replaces its state.
@@ -13,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::state::CheckResult;
 
-/// What a node reports about its state in the status exchange.
+/// A node's report about its state in the status exchange.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Report {
@@ -26,11 +27,11 @@ pub(crate) struct Report {
     pub check: Option<CheckResult>,
     /// The index of the full check in progress.
     pub checking: Option<u64>,
-    /// It has no result for the full check at this index (0 if there was none), and asks for a new one.
+    /// The node has no result for the full check at this index (0 if there was none), and asks for a new one.
     pub lacks_check: Option<u64>,
     /// Its state came from a snapshot and may have inherited the sender's damage.
     pub unverified: bool,
-    /// It does not serve, and waits for a snapshot.
+    /// The node does not serve, and waits for a snapshot.
     pub damaged: bool,
     /// Its state has a checksum error.
     pub corrupt: bool,
@@ -93,7 +94,7 @@ impl Peer {
         self.differs_at.map(Mismatch::RunningHash).or(check)
     }
 
-    /// Whether it is known to have had this node's state where another node did not.
+    /// Whether this peer is known to have had this node's state at the mismatch.
     fn confirms(&self, mismatch: Mismatch) -> bool {
         let equal = match mismatch {
             Mismatch::RunningHash(index) => self.equal_at >= Some(index),
@@ -102,7 +103,7 @@ impl Peer {
         equal && self.mismatch().is_none()
     }
 
-    /// Whether it is known to have had the state of node `id` where this node did not.
+    /// Whether this peer is known to have had the state of node `id` at the mismatch.
     fn sides_with(&self, (id, other): (u64, &Self), mismatch: Mismatch) -> bool {
         match (mismatch, &self.report.check, &other.report.check) {
             (Mismatch::RunningHash(index), ..) => {
@@ -152,7 +153,7 @@ impl Verdicts {
         self.peers.retain(|id, _| members.contains(id));
     }
 
-    /// For [`Report::agrees`].
+    /// Returns the value of [`ReplicaReport::agrees`].
     pub(crate) fn agreements(&self) -> Vec<(u64, u64)> {
         let agreeing = self.peers.iter().filter(|(_, peer)| peer.mismatch().is_none());
         agreeing.filter_map(|(id, peer)| Some((*id, peer.equal_at?))).collect()

@@ -1,8 +1,8 @@
-//! Whether a file server is dead is asked of all directory nodes: a server that the leader alone cannot reach is not.
+//! Polls all directory nodes about a file server, so that it is not declared down when only the leader cannot reach it.
 //!
-//! Each node that is asked looks for itself, at the address in its own state. It answers that it reaches the server,
-//! that it does not, or that it cannot tell (its state is of another moment). Only a majority of **all** voters, this
-//! node among them, that do not reach the server condemns it; a node that does not answer says nothing.
+//! Each node checks the address in its own state. It replies that the server is reachable, unreachable, or unknown in
+//! that epoch. The server is down only if a majority of **all** voters, counting this node, cannot reach it. A missing
+//! reply is not a vote.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,10 +16,10 @@ use crate::membership::peers::{self, PeerCall, PeerReply};
 use ringmaster_consensus::Handle;
 use ringmaster_domain::{Epoch, NodeId, ServerId};
 
-/// For all answers. A probe takes a second at the most, and the asking node's own runs at the same time.
+/// The deadline for all replies. A probe takes at most a second, and this node's own runs concurrently.
 const DEADLINE: Duration = Duration::from_secs(2);
 
-/// What the nodes said.
+/// The reply of each node, or `None` if the call failed.
 #[derive(Debug)]
 pub(super) struct Poll {
     voters: usize,
@@ -53,7 +53,7 @@ impl fmt::Display for Poll {
     }
 }
 
-/// Asks all voters, and returns when a majority has condemned the server, all have answered, or the time is over.
+/// Polls all voters until a quorum finds the server unreachable, all have replied, or the deadline passes.
 pub(super) async fn consult(handle: &Handle, lookout: &HealthMonitor, server_id: ServerId, epoch: Epoch) -> Poll {
     let status = handle.status();
     let voters: Vec<NodeId> = status.members.iter().filter(|member| member.voter).map(|member| member.id).collect();

@@ -1,7 +1,7 @@
-//! What happens to the file servers: each change is one line in the log, and one count.
+//! Logs and counts each state change of a file server.
 //!
-//! It is read off the replicated rows, so every node tells the same, whoever had it entered; whoever did has a line with the
-//! details beside it (who asked, what the poll came to). What a node suspects is its own.
+//! Changes are derived from the replicated rows, so every node logs the same ones. The proposing node also logs
+//! details, such as the requester or the poll result. Suspicion is local to each node.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,6 @@ use ringmaster_telemetry::{Counter, Family, Metrics};
 
 type Labels = Vec<(String, String)>;
 
-/// What was last seen of a file server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Seen {
     state: ServerState,
@@ -19,13 +18,12 @@ struct Seen {
     leaving: bool,
     full: bool,
     suspect: bool,
-    /// Its disk takes no writes.
     refuses: bool,
 }
 
-/// Compares the file servers with what they were.
+/// Compares the file servers with their previous states.
 pub(super) struct ServerJournal {
-    /// Nothing before the first look: what a node finds at its start has not just happened.
+    /// `None` before the first comparison, so that the state at startup is not logged as a change.
     seen: Option<BTreeMap<ServerId, Seen>>,
     changes: Family<Labels, Counter>,
 }
@@ -40,8 +38,8 @@ impl ServerJournal {
         Self { seen: None, changes }
     }
 
-    /// Looks at all of them, `is_suspect` where this node does not hear of them. `refusals` are those whose disks take no
-    /// writes, and why.
+    /// Logs and counts the changes since the last call. `write_errors` has the reason for each server whose disk
+    /// refuses writes.
     pub(super) fn look(
         &mut self,
         servers: &[Server],
@@ -63,7 +61,7 @@ impl ServerJournal {
             let Some(new) = now.get(&id) else { continue };
             for (change, reason) in changes(before.get(&id), *new) {
                 self.count(change);
-                // What is suspected is told where it is.
+                // Changes of suspicion have no reason here, because `ServerWatch` logs them.
                 if let Some(reason) = reason {
                     let refusal = refusals.get(&id);
                     tracing::info!(
@@ -96,7 +94,7 @@ impl ServerJournal {
     }
 }
 
-/// What has happened to one, with the reason where it is to be told here.
+/// The changes of one server, each with a reason if this module should log it.
 fn changes(before: Option<&Seen>, now: Seen) -> Vec<(&'static str, Option<&'static str>)> {
     let Some(before) = before else { return vec![("joined", Some("it registered for the first time"))] };
     let mut found = Vec::new();

@@ -7,10 +7,10 @@
 //!                              where a majority of them does not reach it, propose that it is down
 //! ```
 //!
-//! Every node runs the loop: suspicion is each node's own, and a leader that was just elected goes by what it heard
-//! itself before. Probes and consultations are tasks of their own, one at a time for each server, so that several
-//! deaths take no longer than one. What the loop remembers may be lost at any moment; the proposal names the registration, so
-//! that one which comes late hits nobody who has returned since.
+//! Every node runs the loop, because suspicion is local and a new leader relies on its own earlier observations. Probes
+//! and consultations run as separate tasks, one at a time per server, so several failures are detected as fast as one.
+//! The loop's state may be lost at any time. A proposal names the server's registration, so a late one cannot affect a
+//! server that has registered again.
 
 mod consult;
 mod journal;
@@ -32,16 +32,15 @@ use ringmaster_domain::rows::Server;
 use ringmaster_domain::{Command, Proposal, ServerId, command};
 use ringmaster_telemetry::{Counter, Gauge, Histogram, Metrics};
 
-/// How often the file servers are looked at while nothing happens.
+/// How often the file servers are checked when no failed call wakes the loop.
 const TICK: Duration = Duration::from_millis(100);
-/// A suspicion that is new is looked into at once, and again after this time where it came back.
+/// The minimum interval between probes of a suspect server that has not failed a probe yet.
 const PROBE_NEW: Duration = Duration::from_millis(200);
-/// A server that a probe did not reach is probed again after so long…
+/// The interval between probes of a server that has failed a probe.
 const PROBE_AGAIN: Duration = Duration::from_secs(1);
-/// …and the nodes are asked about it again.
+/// The interval between polls of the directory nodes about one server.
 const CONSULT_AGAIN: Duration = Duration::from_secs(1);
 
-/// What the loop counts.
 struct Counts {
     suspect: Gauge,
     down: Counter,
@@ -80,7 +79,8 @@ pub(crate) async fn run(node: App, lookout: Arc<HealthMonitor>) {
             () = servers.woken() => {}
             Some(ended) = detection.tasks.join_next() => {
                 if let Ok(ended) = ended { detection.ended(&ended); }
-                // What follows from it waits for the tick: of a thousand dead servers a thousand probes end each second.
+                // The next step waits for the tick: with a thousand failed servers, a thousand probes finish each
+                // second.
                 continue;
             }
             changed = stopped.changed() => {
@@ -104,11 +104,11 @@ struct Detection {
     tasks: TaskSet<Ended>,
 }
 
-/// What is done about one server.
+/// The state of the latest probe or consultation for one server.
 #[derive(Clone, Copy, Debug)]
 struct Work {
     running: bool,
-    /// When it began, or ended if it has.
+    /// The start time while the check runs, and its end time afterwards.
     at: Instant,
 }
 
@@ -123,7 +123,7 @@ enum Ended {
     Consultation(ServerId, Option<DeclaredDown>),
 }
 
-/// The entry that says so is applied.
+/// The `ServerDown` entry was applied, `after` this long without contact.
 struct DeclaredDown {
     after: Duration,
 }
@@ -144,7 +144,7 @@ impl Detection {
             }
         };
         self.node.latest_servers.note(&servers);
-        // They come in the order of their ids.
+        // `servers` is sorted by id.
         let known = |id: &ServerId| servers.binary_search_by_key(id, |server| server.server_id).is_ok();
         self.node.servers.keep_only(|id| known(&id));
         self.probes.retain(|id, work| work.running || known(id));
@@ -214,7 +214,7 @@ impl Detection {
     }
 }
 
-/// Asks the nodes about one server, and has it declared down if a majority of them does not reach it.
+/// Polls the nodes about one server, and declares it down if a quorum cannot reach it.
 async fn consult(
     node: &App,
     lookout: &HealthMonitor,
@@ -247,7 +247,7 @@ async fn consult(
             );
             Some(DeclaredDown { after })
         }
-        // Somebody else was faster, or the server has returned in between.
+        // The server is already down, or has registered again.
         Ok(Err(rejection)) => {
             tracing::info!(%server_id, %epoch, reason = rejection.detail, "the file server was not declared down");
             None

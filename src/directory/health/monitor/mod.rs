@@ -22,18 +22,18 @@ pub(crate) struct ReachCall {
     pub(crate) epoch: Epoch,
 }
 
-/// What a node says of a file server.
+/// Whether the replying node can reach the file server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ReachReply {
     Reached,
     NotReached {
         cause: String,
     },
-    /// The node does not know the server in this epoch, or not as one that is up.
+    /// In the node's state, the server is not up in this epoch.
     CannotTell,
 }
 
-/// Looks at file servers, for this node and for those that ask it.
+/// Checks whether file servers are reachable, for this node and on behalf of other nodes.
 pub(crate) struct HealthMonitor {
     pub(crate) servers: Arc<ServerWatch>,
     pub(crate) prober: Prober,
@@ -44,8 +44,8 @@ impl HealthMonitor {
         Self { servers, prober }
     }
 
-    /// Whether this node reaches the server: a heartbeat of the last two periods says so; otherwise it looks, and never
-    /// goes by what else it remembers. Takes little more than a second.
+    /// Whether this node can reach the server. A heartbeat within the last two periods suffices; otherwise the server
+    /// is probed. Takes little more than a second at most.
     pub(crate) async fn answer(&self, handle: &Handle, call: ReachCall) -> ReachReply {
         if self.servers.heard_lately(call.server_id, call.epoch) {
             ReachReply::Reached
@@ -54,10 +54,10 @@ impl HealthMonitor {
         }
     }
 
-    /// Probes the server, and remembers what came of it.
+    /// Probes the server and records the result.
     pub(crate) async fn look(&self, handle: &Handle, call: ReachCall) -> ReachReply {
         let ReachCall { server_id, epoch } = call;
-        // The address comes from this node's own state: where another node would send it is not to be trusted.
+        // Use the address in this node's own state, because one supplied by the caller could not be trusted.
         let known = handle.read_local_as(QueryKind::Job, move |store| query::server(store, server_id)).await;
         let (Ok(Some(server)), Some(cluster_id)) = (known, handle.status().cluster_id) else {
             return ReachReply::CannotTell;

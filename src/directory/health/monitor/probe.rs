@@ -1,4 +1,4 @@
-//! Looking whether a file server is there: itself, not something at its address.
+//! Probes a file server, verifying the identity of the process that responds.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use ringmaster_protocol::generation::{DIRECTORY_NODES, Stamp};
 use ringmaster_protocol::health::{Health, MAX_HEALTH_BYTES};
 use ringmaster_trust::{Credentials, Expected, Identity, Members};
 
-/// Connecting and the whole answer. A file server is on the same network, and `/healthz` waits for no disk.
+/// Covers connecting and the complete response. File servers are on the same network, and `/healthz` does no disk I/O.
 const DEADLINE: Duration = Duration::from_secs(1);
 
 /// The directory that a file server belongs to.
@@ -20,11 +20,10 @@ const DEADLINE: Duration = Duration::from_secs(1);
 #[non_exhaustive]
 pub struct Allegiance {
     pub stamp: Stamp,
-    /// The URLs of the directory nodes that it knows. It names them only to an operator.
+    /// The URLs of the directory nodes that the server knows. Only an operator receives them.
     pub nodes: Vec<String>,
 }
 
-/// Makes probes.
 #[derive(Debug)]
 pub(crate) struct Prober {
     members: Members,
@@ -34,7 +33,7 @@ pub(crate) struct Prober {
 
 impl Prober {
     pub(crate) fn new(credentials: Credentials) -> Self {
-        // Each probe has a connection of its own: that it can be made is half of what is asked.
+        // Each probe opens a new connection, because the ability to connect is part of the test.
         let members = Members::new(credentials, |client| {
             client.retry(reqwest::retry::never()).connect_timeout(DEADLINE).pool_max_idle_per_host(0)
         });
@@ -60,8 +59,8 @@ impl Prober {
         request.send().await.map_err(|error| error.to_string())
     }
 
-    /// What a file server says about its generation, even in a refusal; `None` from a release without generations. Takes
-    /// a second at most.
+    /// The generation that a file server reports, even in an error response; `None` from a release without generations.
+    /// Takes a second at most.
     ///
     /// # Errors
     /// Why that server did not respond.
@@ -73,21 +72,20 @@ impl Prober {
         Ok(stamp.map(|stamp| Allegiance { stamp, nodes: nodes.split_whitespace().map(str::to_owned).collect() }))
     }
 
-    /// What the file server that is expected at the address says of itself; another one is not believed. Takes `patience` at
-    /// the most.
+    /// Fetches the health of the file server `uuid` at `url`. The certificate of any other server is rejected.
     ///
     /// # Errors
-    /// Why there is no answer of that server.
+    /// When that server gives no valid response within `timeout`.
     pub(crate) async fn ask(&self, uuid: ServerUuid, url: &str, patience: Duration) -> Result<Health, String> {
         let asking = async { health(self.send(uuid, url).await?).await };
         let answered = tokio::time::timeout(patience, asking).await;
         answered.map_err(|_| format!("no response within {} s", patience.as_secs()))?
     }
 
-    /// Asks who is at the address. Takes a second at the most.
+    /// Checks that the expected server responds at the address. Takes a second at most.
     ///
     /// # Errors
-    /// Why the server was not reached, which is also the case if another one, or the same in another epoch, answers.
+    /// When the server is unreachable, or the response is from another server or epoch.
     pub(crate) async fn probe(&self, cluster_id: ClusterId, at: &ServerAddress) -> Result<(), String> {
         let health = self.ask(at.uuid, &at.url, DEADLINE).await?;
         if (health.cluster_id, health.server_id) != (Some(cluster_id), Some(at.server_id)) {

@@ -1,7 +1,7 @@
-//! What this node has seen of the file servers: heartbeats, calls that failed, probes.
+//! This node's observations of the file servers: heartbeats, failed calls and probes.
 //!
-//! Suspicion is this node's own, held in memory and never proposed: it sends reads and new files elsewhere at once,
-//! and is wrong at no cost. What the whole cluster goes by stands in the replicated records.
+//! Suspicion is local, held in memory and never proposed. It redirects reads and new files at once, and a false
+//! suspicion is harmless. The authoritative state is in the replicated records.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,12 +18,12 @@ use ringmaster_protocol::registration::HeartbeatRequest;
 
 /// How many heartbeats in a row may be missed before the server is suspect.
 const MISSED_HEARTBEATS: u32 = 3;
-/// For how long a file that was refused for want of room is remembered.
+/// How long space pressure lasts after a file was rejected for lack of space.
 const ROOM_WANTED: Duration = Duration::from_secs(120);
-/// A heartbeat this many periods old still shows that the server is there.
+/// A heartbeat up to this many periods old proves that the server is reachable.
 const RECENT_HEARTBEATS: u32 = 2;
 
-/// Where a server is, by its record.
+/// The address in a server's record.
 pub(crate) fn address(server: &Server) -> ServerAddress {
     ServerAddress { server_id: server.server_id, epoch: server.epoch, uuid: server.uuid, url: server.url.clone() }
 }
@@ -34,41 +34,41 @@ pub(crate) struct ServerWatch {
     heartbeat: Duration,
     since: Instant,
     seen: Mutex<BTreeMap<ServerId, Sight>>,
-    /// The data directory that each server has named last. It outlives a failure, when it is needed most.
+    /// The data directory that each server last reported. It is retained after a failure, when it is needed most.
     paths: Mutex<BTreeMap<ServerId, String>>,
     wake: Notify,
-    /// When a file was last refused for want of room.
+    /// When a file was last rejected for lack of space.
     room_wanted: Mutex<Option<Instant>>,
 }
 
 #[derive(Clone, Debug)]
 struct Sight {
     epoch: Epoch,
-    /// When the server last came up or went down, by its record.
+    /// When the server last came up or went down, according to its record.
     changed_at: ClusterTime,
-    /// The last sign of life since then, a heartbeat or a probe. Before there was one: when this node learned of the
-    /// change, so that a server which has just been admitted has time to say so.
+    /// The last heartbeat or successful probe. Initially the time when this node learned of the state change, which
+    /// gives a newly admitted server time to send a heartbeat.
     heard: Instant,
     heartbeat: Option<(Instant, HeartbeatRequest)>,
-    /// The clients' load that came with it, in percent.
+    /// The client load reported with the last heartbeat, in percent.
     load: u8,
-    /// Why its disk refused a call after that.
+    /// Why the server's disk refused a write since the last contact.
     refusal: Option<String>,
-    /// Why the last call failed, where no sign of life came after it.
+    /// Why a call failed since the last contact.
     failed: Option<String>,
-    /// The suspicion is in the log.
+    /// Whether the suspicion has been logged.
     told: bool,
-    /// A probe has failed since the last sign of life.
+    /// Whether a probe has failed since the last contact.
     confirmed: bool,
 }
 
-/// One server as the loop that watches them all has to know it.
+/// The failure detector's view of one server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sighting {
     pub(crate) suspect: bool,
-    /// A probe has failed since the last sign of life.
+    /// Whether a probe has failed since the last contact.
     pub(crate) confirmed: bool,
-    /// The last sign of life.
+    /// The last heartbeat or successful probe.
     pub(crate) heard: Instant,
 }
 
@@ -84,7 +84,7 @@ impl ServerWatch {
         }
     }
 
-    /// A heartbeat has come from a server that the replicated state knows in just that epoch.
+    /// Records a heartbeat. The caller has checked its epoch against the replicated state.
     pub(crate) fn heard(&self, heartbeat: HeartbeatRequest, load: Option<u8>) {
         let (server_id, epoch, now) = (heartbeat.server_id, heartbeat.epoch, Instant::now());
         let mut seen = self.seen();
@@ -113,7 +113,6 @@ impl ServerWatch {
         self.paths.lock()
     }
 
-    /// A probe reached the server.
     pub(super) fn reached(&self, server_id: ServerId, epoch: Epoch) {
         let now = Instant::now();
         let mut seen = self.seen();
@@ -123,7 +122,6 @@ impl ServerWatch {
         }
     }
 
-    /// A probe did not reach the server.
     pub(super) fn not_reached(&self, server_id: ServerId, epoch: Epoch, cause: &str) {
         let mut seen = self.seen();
         let sight = self.sight(&mut seen, server_id, self.since);
@@ -136,8 +134,7 @@ impl ServerWatch {
         }
     }
 
-    /// A call to the server could not be made, or broke off: nothing more goes there until its next sign of life. It is
-    /// probed at once.
+    /// Records a failed or interrupted call. The server is probed at once, and avoided until it responds again.
     pub(crate) fn suspect(&self, server_id: ServerId, cause: &str) {
         let mut seen = self.seen();
         let sight = self.sight(&mut seen, server_id, self.since);
@@ -149,22 +146,22 @@ impl ServerWatch {
         }
     }
 
-    /// Has suspect servers looked at now rather than at the next tick.
+    /// Wakes the failure detector before its next tick.
     pub(crate) fn wake(&self) {
         self.wake.notify_one();
     }
 
-    /// Returns when somebody wants suspect servers to be looked at.
+    /// Waits for a call to `wake`.
     pub(crate) async fn woken(&self) {
         self.wake.notified().await;
     }
 
-    /// A server that was never heard of is given the time of a few heartbeats from this node's start.
+    /// A server without observations becomes suspect a few heartbeat periods after this node's start.
     pub(crate) fn is_suspect(&self, server_id: ServerId) -> bool {
         self.seen().get(&server_id).map_or(self.since.elapsed() > self.patience(), |sight| self.doubts(sight))
     }
 
-    /// The last heartbeat of a server, where it is not an old one.
+    /// The last heartbeat of a server, if it is recent.
     pub(crate) fn last(&self, server_id: ServerId) -> Option<HeartbeatRequest> {
         let seen = self.seen();
         let (at, heartbeat) = seen.get(&server_id)?.heartbeat.as_ref()?;
@@ -178,14 +175,14 @@ impl ServerWatch {
         (sight.heartbeat.as_ref()?.0.elapsed() <= self.patience()).then_some(sight.load)
     }
 
-    /// A server's disk did not take a write. It says so itself with its next heartbeat, or takes writes again by then.
+    /// Records that a server's disk refused a write. The server's next heartbeat confirms or clears the error.
     pub(crate) fn refused(&self, server_id: ServerId, cause: &str) {
         let mut seen = self.seen();
         let sight = self.sight(&mut seen, server_id, self.since);
         sight.refusal.get_or_insert_with(|| cause.to_owned());
     }
 
-    /// Why a server's disk takes no writes, where it is known to take none.
+    /// The reason, if the server's disk is known to refuse writes.
     pub(crate) fn refusal(&self, server_id: ServerId) -> Option<String> {
         let seen = self.seen();
         let sight = seen.get(&server_id)?;
@@ -193,13 +190,13 @@ impl ServerWatch {
         told.or_else(|| sight.refusal.clone())
     }
 
-    /// All servers whose disks are known to take no writes, with the reason.
+    /// All servers whose disks are known to refuse writes, with the reasons.
     pub(crate) fn refusals(&self) -> BTreeMap<ServerId, String> {
         let known: Vec<ServerId> = self.seen().keys().copied().collect();
         known.into_iter().filter_map(|id| Some((id, self.refusal(id)?))).collect()
     }
 
-    /// Whether nothing new is to be sent there.
+    /// Whether the server should receive no new data.
     pub(crate) fn is_unfit(&self, server_id: ServerId) -> bool {
         self.is_suspect(server_id) || self.refusal(server_id).is_some()
     }
@@ -213,8 +210,8 @@ impl ServerWatch {
         heartbeat.epoch == epoch && at.elapsed() <= self.heartbeat * RECENT_HEARTBEATS
     }
 
-    /// Takes in what the replicated state says of a server that is up or draining, and tells how it looks from here.
-    /// A suspicion that came of silence is logged here.
+    /// Merges the replicated record of a server that is up or draining, and returns its liveness. Logs a suspicion
+    /// caused by missing heartbeats.
     pub(crate) fn look_at(&self, server: &Server) -> Sighting {
         let (server_id, now) = (server.server_id, Instant::now());
         let mut seen = self.seen();
@@ -223,7 +220,7 @@ impl ServerWatch {
             *sight = Sight::new(server.epoch, now);
         }
         if sight.changed_at < server.changed_at {
-            // One whose restart was announced returns in the epoch that it had: its silence was an absence.
+            // After an announced restart a server returns in the same epoch. Its downtime must not make it suspect.
             sight.renew(now);
             sight.changed_at = server.changed_at;
         }
@@ -234,18 +231,18 @@ impl ServerWatch {
         Sighting { suspect, confirmed: sight.confirmed, heard: sight.heard }
     }
 
-    /// Forgets the servers that are no more.
+    /// Forgets removed servers.
     pub(crate) fn keep_only(&self, known: impl Fn(ServerId) -> bool) {
         self.seen().retain(|server_id, _| known(*server_id));
         self.paths().retain(|server_id, _| known(*server_id));
     }
 
-    /// A file was refused for want of room.
+    /// Records that a file was rejected for lack of space.
     pub(crate) fn room_is_wanted(&self) {
         *self.room_wanted.lock() = Some(Instant::now());
     }
 
-    /// Whether some file was refused for want of room lately. Whoever it was will try again.
+    /// Whether a file was recently rejected for lack of space, so that a retry is likely.
     pub(crate) fn is_room_wanted(&self) -> bool {
         let at = *self.room_wanted.lock();
         at.is_some_and(|at| at.elapsed() < tuned_delay("pressure after a refusal", ROOM_WANTED, 5_000..=20_000))
@@ -264,7 +261,6 @@ impl ServerWatch {
         seen.entry(server_id).or_insert_with(|| Sight::new(Epoch(0), heard))
     }
 
-    /// No code that holds this can panic between two steps of one change.
     fn seen(&self) -> MutexGuard<'_, BTreeMap<ServerId, Sight>> {
         self.seen.lock()
     }
@@ -286,7 +282,7 @@ impl Sight {
         }
     }
 
-    /// Begins anew with what is known of the server at this moment.
+    /// Clears suspicion and errors, and keeps the last heartbeat.
     fn renew(&mut self, now: Instant) {
         let (changed_at, heartbeat) = (self.changed_at, self.heartbeat.take());
         *self = Self { changed_at, heartbeat, load: self.load, ..Self::new(self.epoch, now) };
@@ -294,7 +290,7 @@ impl Sight {
 
     fn alive(&mut self, server_id: ServerId, epoch: Epoch, now: Instant, sign: &str) {
         if self.heartbeat.as_ref().is_some_and(|(_, last)| last.stops && last.epoch == epoch) {
-            // It lives, and takes nothing new until it is back.
+            // The server is running, but accepts no new data until it has restarted.
             (self.epoch, self.heard) = (epoch, now);
             self.failed.get_or_insert_with(|| "it is shutting down".to_owned());
             self.tell(server_id);

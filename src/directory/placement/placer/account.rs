@@ -1,4 +1,4 @@
-//! The leases and their sums. Plain data: time is an argument.
+//! The placement leases and their totals per server. This module reads no clock; time is an argument.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -6,12 +6,12 @@ use std::time::Duration;
 use ringmaster_domain::placement::InFlight;
 use ringmaster_domain::{BlobId, ServerId};
 
-/// For how long a lease is kept without a word from the node that holds it.
+/// How long a lease lasts without renewal.
 pub const LEASE: Duration = Duration::from_secs(60);
-/// More uploads at a time than one leader can have: each holds a connection to some node.
+/// Above any realistic number of concurrent uploads, since each holds a connection to a node.
 const MAX_LEASES: usize = 65_536;
 
-/// Of what was released during a reading, so many are remembered: a reading that hangs must not gather all that follows.
+/// The most released leases that are remembered, so that a stalled reader cannot make the list grow without bound.
 const MAX_GONE: usize = 4_096;
 
 #[derive(Debug)]
@@ -25,14 +25,14 @@ struct Leased {
 #[derive(Debug, Default)]
 pub(super) struct Account {
     leases: BTreeMap<BlobId, Leased>,
-    /// By when they end.
+    /// The leases, ordered by expiry.
     deadlines: BTreeSet<(Duration, BlobId)>,
-    /// The sums over `leases`, kept as it changes. A server without any has no row.
+    /// Running totals of `leases`. A server without leases has no entry.
     sums: BTreeMap<ServerId, InFlight>,
-    /// What was released while choices were reading rows, in the order of the releases, with its place in that order.
+    /// Leases released while a reader was active, oldest first, with their sequence numbers.
     gone: VecDeque<(u64, Gone)>,
     releases: u64,
-    /// The choices that are reading: how many began after so many releases.
+    /// The number of active readers, keyed by the value of `releases` when they began.
     readings: BTreeMap<u64, usize>,
     /// The primary of the small file that was placed last.
     near: Option<ServerId>,
@@ -68,7 +68,7 @@ impl Account {
         self.leases.insert(blob_id, Leased { targets, bytes, until });
     }
 
-    /// Whether there was one to end.
+    /// Ends a lease. Returns whether it existed.
     pub(super) fn release(&mut self, blob_id: BlobId) -> bool {
         let Some(Leased { targets, bytes, until }) = self.leases.remove(&blob_id) else { return false };
         self.deadlines.remove(&(until, blob_id));
@@ -92,7 +92,7 @@ impl Account {
         true
     }
 
-    /// What a choice has to count whose rows were read since `begin_reading` gave `since`.
+    /// The current totals, plus the leases released after `begin_read` returned `since`.
     pub(super) fn in_flight_since(&self, since: u64) -> BTreeMap<ServerId, InFlight> {
         let mut sums = self.sums.clone();
         for (_, gone) in self.gone.iter().rev().take_while(|(at, _)| *at > since) {
@@ -127,7 +127,7 @@ impl Account {
         self.gone.clear();
     }
 
-    /// Moves the end of a lease.
+    /// Sets a lease's expiry. Returns whether the lease exists.
     pub(super) fn renew(&mut self, blob_id: BlobId, until: Duration) -> bool {
         let Some(lease) = self.leases.get_mut(&blob_id) else { return false };
         self.deadlines.remove(&(lease.until, blob_id));

@@ -1,6 +1,5 @@
-//! What a follower that streams an upload itself asks of the leader: a place, and to keep it while the body lasts.
-//! Between nodes of one cluster, in the envelope of `directory::peers`; a field may be added with a default, none
-//! changes its meaning.
+//! The messages with which a follower obtains, renews and releases an upload's placement at the leader. They use the
+//! envelope of `membership::peers`. A field may be added with a default, but must never change its meaning.
 
 use std::time::Duration;
 
@@ -10,7 +9,7 @@ use super::Wish;
 use ringmaster_client::blobs::ServerAddress;
 use ringmaster_domain::{BlobId, ClusterTime, Epoch, ServerId, ServerUuid};
 
-/// How often a follower renews the lease of a running upload: twice may get lost.
+/// How often a follower renews the lease of a running upload: three times per lease period, since renewals may be lost.
 pub const RENEW_EVERY: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,9 +43,9 @@ pub struct Release {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlacerReply {
     Placement(PlacementAnswer),
-    /// To a `Renew` or a `Release`: whether there was such a lease.
+    /// The reply to `Renew` or `Release`: whether the lease existed.
     Known(bool),
-    /// The node asked is not the leader (any more).
+    /// The called node is not the leader.
     NotLeader,
 }
 

@@ -1,18 +1,15 @@
 //! The leader's accounting of uploads in flight, which lets placement consider files that are not yet committed.
 //!
-//! Without it, writers that start together all see the same counters, take the same server, and the counts of primaries
-//! part by as many as there are writers. With it each choice and its entry in the account are one step under one lock.
+//! Without it, concurrent writers would see the same counters and choose the same server. Here a choice and its lease
+//! are recorded atomically under one lock.
 //!
-//! A file should count once: in the account until its commit is applied, in the server's row from then on. The two
-//! cannot change in one step, so the order is fixed: the commit is applied, then its lease ends. And whoever
-//! reads the rows takes a [`Reading`] *before*: what is released after that still counts for all choices by them, since
-//! the rows may be older. So a file may count twice for as long as the answer takes from `apply` to the
-//! writer, which makes others pass its server by for a moment; it never counts not at all, which would draw many writers
-//! to one server. Reading the rows under the account's lock was the simpler way, but the lock would be held over an
-//! await.
+//! A file counts in the lease table until its commit is applied, and in the server's row afterwards. The two cannot
+//! change atomically, so the lease ends after the commit. A [`RingReadGuard`] is taken *before* the rows are read:
+//! leases released later still count for choices based on those rows. A file may thus briefly count twice, which only
+//! makes others skip its server, but it is never uncounted, which would draw many writers to one server. Reading the
+//! rows under the table's lock would hold that lock across an await.
 //!
-//! The account is in memory alone. A new leader starts with an empty one; what was in flight then is counted when it
-//! commits.
+//! The table is only in memory. A new leader starts with an empty one, and counts earlier uploads when they commit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,25 +27,25 @@ use account::Account;
 pub use account::LEASE;
 use parking_lot::{Mutex, MutexGuard};
 
-/// What is counted of a file's size before its bytes come, in bytes. From then on its servers tell of them with their
-/// heartbeats: who announces much and sends nothing takes nobody's room.
+/// The most bytes that a lease reserves. Servers report received data in their heartbeats, so a client cannot occupy
+/// space by announcing a large file and sending nothing.
 const AHEAD: u64 = 1024 * 1024;
 
-/// Copies of no more bytes go to their servers many in a call.
+/// Blobs up to this size are sent to their servers in batches.
 const SMALL: u64 = 128 * 1024;
 
-/// What is to be placed.
+/// The blob to place, and the constraints on its servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wish {
-    /// A blob that has a lease loses it to the new one.
+    /// Any existing lease of this blob is replaced.
     pub blob_id: BlobId,
     /// The size in bytes as far as it is known, 0 otherwise.
     pub size_hint: u64,
-    /// Servers that are not to be taken, for instance because they are suspect.
+    /// Servers that must not be chosen, for instance because they are suspect.
     pub excluded: BTreeSet<ServerId>,
 }
 
-/// Why nothing was reserved.
+/// Why a blob could not be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoPlace {
     #[error("no file server is up")]
@@ -59,22 +56,22 @@ pub enum NoPlace {
     Busy,
 }
 
-/// The account. A clone shares it.
+/// Tracks the leases of uploads in flight. Clones share the same table.
 #[derive(Clone, Debug)]
 pub struct Placer {
     account: Arc<Mutex<Account>>,
     clock: SharedClock,
 }
 
-/// Somebody is about to read the servers' rows.
+/// Marks the start of a read of the server rows. Leases released afterwards are remembered until it is dropped.
 #[derive(Debug)]
 pub struct Reading {
     placer: Placer,
     since: u64,
 }
 
-/// The servers of the ring as they were read, for one choice or for all of a moment: whatever was released since then counts
-/// for each of them. A thousand servers are a thousand rows, and would cost each file more than its commit.
+/// The ring's servers as of one read; leases released since then still count. Many placements can share it, because
+/// reading a thousand server rows per file would cost more than the commit.
 #[derive(Debug)]
 pub struct Survey {
     reading: Reading,
@@ -83,7 +80,7 @@ pub struct Survey {
 }
 
 impl Reading {
-    /// `ring` was read after this was made.
+    /// Builds a snapshot from `ring`, which must have been read after this guard was created.
     #[must_use]
     pub fn saw(self, ring: &Ring, by: LevelBy) -> Survey {
         self.saw_with_space(ring, by, &BTreeMap::new())
@@ -98,11 +95,11 @@ impl Reading {
 }
 
 impl Survey {
-    /// Chooses servers for an upload, the primary first. They count as taken until [`Placer::release`] is told of the blob, or
-    /// until [`LEASE`] has passed without a [`Placer::renew`].
+    /// Chooses servers for an upload, the primary first. The lease lasts until [`Placer::release`], or until [`LEASE`]
+    /// has passed without a [`Placer::renew`].
     ///
     /// # Errors
-    /// When there is no place.
+    /// When no server is up or has space, or there are too many leases.
     pub fn lease(&self, wish: &Wish) -> Result<Vec<ServerId>, NoPlace> {
         let placer = &self.reading.placer;
         let now = placer.clock.monotonic();
@@ -138,14 +135,14 @@ impl Placer {
         Self { account: Arc::default(), clock }
     }
 
-    /// To be taken before the servers' rows are read, and to be used with what was read.
+    /// Call this before reading the server rows, and pass the rows to the returned guard.
     #[must_use]
     pub fn reading(&self) -> Reading {
         let since = self.lock().begin_reading();
         Reading { placer: self.clone(), since }
     }
 
-    /// Extends a lease. False where there is none (any more): the upload may go on, it is only not counted.
+    /// Extends a lease. Returns false if there is none; the upload may then continue uncounted.
     pub fn renew(&self, blob_id: BlobId) -> bool {
         let now = self.clock.monotonic();
         let mut account = self.lock();
@@ -153,7 +150,7 @@ impl Placer {
         account.renew(blob_id, now.saturating_add(LEASE))
     }
 
-    /// Ends a lease: after its commit was applied or rejected, or when it was given up. False where there was none.
+    /// Ends a lease after its upload was committed, rejected or abandoned. Returns false if there was none.
     pub fn release(&self, blob_id: BlobId) -> bool {
         let now = self.clock.monotonic();
         let mut account = self.lock();
@@ -161,7 +158,7 @@ impl Placer {
         account.release(blob_id)
     }
 
-    /// What is placed on each server and not committed yet.
+    /// The uncommitted uploads of each server.
     pub fn in_flight(&self) -> BTreeMap<ServerId, InFlight> {
         let now = self.clock.monotonic();
         let mut account = self.lock();

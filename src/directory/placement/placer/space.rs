@@ -1,20 +1,21 @@
-//! Which servers have room for a file, by their own last words. The records say how much of a server's room files take; its
-//! disk holds more than these: what waits to be deleted, and whatever else is on it.
+//! Finds the servers with enough free space for a file, using their last heartbeats. The index is not enough, because
+//! disks also hold garbage and unrelated data.
 
 use std::collections::BTreeSet;
 
 use ringmaster_domain::ServerId;
 
-/// A body that does not say how long it is may be of any length. A server that has room for so much is as good as any…
+/// The free space that is always considered enough for a body of unknown length.
 const ASSUMED_BYTES: u64 = 1024 * 1024 * 1024;
-/// …and one with less is passed by where others have so many times as much: it would run full in the middle.
+/// A server below `ASSUMED_BYTES` is skipped if another has this many times its free space, because it could fill up
+/// during the upload.
 const MUCH_MORE: u64 = 2;
 
-/// The servers that could take a file, with the bytes for which each has room; nothing where it has not said lately.
+/// The eligible servers with their free bytes; `None` without a recent heartbeat.
 pub(crate) type Space = Vec<(ServerId, Option<u64>)>;
 
-/// Those that have too little room for a file of `size` bytes, of which `copies` are wanted. 0 where the size is not known.
-/// Nothing where too few have room: the file would be refused after its bytes had come.
+/// The servers with too little space for a file of `size` bytes (0 if unknown). Returns `None` if too few remain for
+/// `copies`, so that the file is rejected before it is transferred.
 pub(crate) fn too_small(space: &Space, size: u64, copies: usize) -> Option<BTreeSet<ServerId>> {
     let below = |least: u64| -> BTreeSet<ServerId> {
         space.iter().filter(|(_, room)| room.is_some_and(|room| room < least)).map(|(id, _)| *id).collect()

@@ -9,7 +9,6 @@ use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{ClusterTime, ServerUuid};
 use ringmaster_platform::clock::Clock;
 
-/// A clock that a test moves.
 #[derive(Clone, Default)]
 struct Hand(Arc<AtomicU64>);
 
@@ -43,7 +42,7 @@ fn ring(servers: u64) -> Ring {
     }
 }
 
-/// What `apply` does to the rows.
+/// Updates the server rows as `apply` does for a new blob.
 fn commit(ring: &mut Ring, targets: &[ServerId]) {
     for (at, id) in targets.iter().enumerate() {
         let server = ring.servers.iter_mut().find(|server| server.server_id == *id).expect("a server of the ring");
@@ -65,7 +64,7 @@ fn placer() -> (Placer, Hand) {
     (Placer::new(SharedClock::new(hand.clone())), hand)
 }
 
-/// One choice by rows that were just read.
+/// Places one blob, based on freshly read rows.
 fn lease(placer: &Placer, wish: &Wish, ring: &Ring) -> Result<Vec<ServerId>, NoPlace> {
     placer.reading().saw(ring, LevelBy::Files).lease(wish)
 }
@@ -117,7 +116,8 @@ fn a_second_lease_of_a_blob_replaces_the_first() {
     assert_eq!(placer.in_flight(), BTreeMap::new());
 }
 
-/// What was committed since the rows were read is in neither of them any more but for the survey.
+/// A blob that was committed after the rows were read is in neither the rows nor the leases, so the survey must count
+/// it.
 #[test]
 fn all_that_are_placed_by_one_reading_spread_evenly() {
     let (placer, _) = placer();
@@ -130,7 +130,8 @@ fn all_that_are_placed_by_one_reading_spread_evenly() {
     assert!(primaries.values().all(|count| count.abs_diff(100) <= 1), "{primaries:?}");
 }
 
-/// Then they share a call and a sync. A lone one goes where the fewest are, and so do large ones.
+/// Small files on the same servers share a call and a sync. Single and large files go to the servers with the fewest
+/// files.
 #[test]
 fn small_files_go_together_where_that_makes_next_to_no_difference() {
     let runs = |wish: fn(u128) -> Wish| {
@@ -159,7 +160,7 @@ fn no_place_says_why() {
     assert_eq!(placer.in_flight(), BTreeMap::new());
 }
 
-/// What is announced is compared with the room that there is, and takes none of it.
+/// A size hint is compared with the free space, but reserves none.
 #[test]
 fn who_announces_much_leaves_the_room_to_others() {
     let (placer, _) = placer();
@@ -199,9 +200,8 @@ fn a_new_term_starts_with_nothing_in_flight() {
     assert!(!placer.release(BlobId(1)));
 }
 
-/// The promise of the write path: sixteen clients, a thousand files, four servers, at most two percent apart. The
-/// `apply` of this test runs in the thread of the writer, and the release comes some time later, as it does when the
-/// answer goes to a follower first.
+/// With sixteen clients and a thousand files, four servers differ by at most two percent. This test runs `apply` in the
+/// writer's thread and releases the lease later, as happens when the response goes to a follower first.
 #[test]
 fn concurrent_writers_spread() {
     const WRITERS: usize = 16;
@@ -247,7 +247,7 @@ fn concurrent_writers_spread() {
     assert_eq!(placer.in_flight(), BTreeMap::new());
 }
 
-/// Gives other threads their turn, for about so many microseconds.
+/// Yields to other threads for about `micros` microseconds.
 fn pause(micros: u64) {
     let (lock, never) = (Mutex::new(()), parking_lot::Condvar::new());
     let mut guard = lock.lock();
@@ -272,7 +272,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 proptest! {
-    /// The sums that are kept as the account changes are those of its reservations.
+    /// The incrementally maintained totals equal the sums over the leases.
     #[test]
     fn the_sums_are_those_of_the_leases(steps in proptest::collection::vec(step(), 0..60)) {
         let (placer, hand) = placer();

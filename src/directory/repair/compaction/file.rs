@@ -1,4 +1,4 @@
-//! The work on one patched file, in bounded steps.
+//! Compacts and hashes one patched file, in bounded steps.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -29,7 +29,7 @@ use ringmaster_platform::task;
 const STEP_BYTES: u64 = 16 << 20;
 /// A file is idle after this time without a patch.
 const IDLE: Duration = Duration::from_secs(10);
-/// The next patch voids a digest, so hashing waits one more second for this many bytes, up to [`LONGEST_WAIT`].
+/// The next patch voids a digest, so hashing waits one more second for this many bytes, up to [`MAX_HASH_DELAY`].
 const BYTES_PER_IDLE_SECOND: u64 = 32 << 20;
 const LONGEST_WAIT: Duration = Duration::from_secs(60 * 60);
 /// A busy file gets one step for this many patches. That limits it to 128 KiB per patch, even if every step loses its race.
@@ -64,7 +64,7 @@ struct Pass {
     data_bytes: u64,
 }
 
-/// What the leader remembers of a file. Losing it only repeats work.
+/// The leader's in-memory progress on one file. Losing it only repeats work.
 #[derive(Default)]
 pub(super) struct FileJob {
     pass: Pass,

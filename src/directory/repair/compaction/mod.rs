@@ -26,7 +26,7 @@ const PAGE: usize = 256;
 /// A turn ends after this many steps, which settle a small file, or after this time.
 const TURN_STEPS: usize = 8;
 const TURN: Duration = Duration::from_secs(1);
-/// While users are active, the job rests this many times as long as it has worked, up to [`LONGEST_REST`].
+/// While users are active, the job pauses this many times as long as it has worked, up to [`MAX_PAUSE`].
 const REST_FACTOR: u32 = 3;
 const LONGEST_REST: Duration = Duration::from_secs(3);
 /// Unfinished files whose progress is remembered.
@@ -129,7 +129,7 @@ impl Compactor {
         Ok(has_worked)
     }
 
-    /// File servers cannot say, because they count this job's writes as users' writes.
+    /// Does not use the file servers' load, because they count this job's writes as user traffic.
     fn are_users_active(&mut self) -> bool {
         self.log_use.is_busy(self.node.handle().user_proposals(), Instant::now()) || self.node.reads.oldest().is_some()
     }

@@ -10,7 +10,7 @@ use ringmaster_domain::ContentId;
 use ringmaster_domain::posix::MAX_COMPACTED_SLICES;
 use ringmaster_domain::rows::Slice;
 
-/// Slices that are planned over at once. A stretch that starts in the first half ends within the window.
+/// Slices that are planned over at once. A mergeable run that starts in the first half ends within the window.
 pub(super) const WINDOW: usize = 2 * MAX_COMPACTED_SLICES;
 /// About the bytes that could be streamed in the time of one more call to a file server.
 const BYTES_PER_SLICE: u64 = 256 << 10;
@@ -19,7 +19,7 @@ const TINY: u64 = 128 << 10;
 /// The longest hole that a merge fills with zeros.
 const SMALL_HOLE: u64 = 16 << 10;
 
-/// How much a file uses of the sources that it does not use in one piece.
+/// How many bytes a file uses of each source content that no single slice covers.
 #[derive(Debug, Default)]
 pub(super) struct SourceUse {
     /// The bytes used, and the size.
@@ -65,7 +65,7 @@ pub(super) enum Plan {
     End,
 }
 
-/// The first thing to do about the next [`WINDOW`] slices, or about the fewer that the file has left.
+/// The first action for a window of [`WINDOW`] slices. A shorter window is the end of the file.
 pub(super) fn plan(window: &[Slice], mode: Mode<'_>, blob_bytes: u64) -> Plan {
     let is_wasteful = |slice| matches!(mode, Mode::Idle(sources) if sources.is_wasteful(slice));
     let wasteful: Vec<bool> = window.iter().map(is_wasteful).collect();
@@ -97,7 +97,7 @@ fn best_end<'a>(start: u64, stretch: impl Iterator<Item = (&'a Slice, &'a bool)>
     let (mut budget, mut best, mut end) = (0, BYTES_PER_SLICE, None);
     for (slice, is_wasteful) in stretch {
         budget += BYTES_PER_SLICE + if *is_wasteful { slice.length } else { 0 };
-        // From here on, a stretch that starts after this slice is better.
+        // From here on, a run that starts after this slice is better.
         let Some(unspent) = budget.checked_sub(slice.end() - start) else { break };
         if unspent >= best {
             (best, end) = (unspent, Some(slice.end()));

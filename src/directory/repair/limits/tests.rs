@@ -4,17 +4,17 @@ use crate::repair::duty_cycle::LONGEST_CYCLE;
 const MIB: u64 = 1024 * 1024;
 const SOON: Duration = Duration::from_millis(50);
 
-/// With `replication.server_bandwidth` set.
+/// Limits with `replication.server_bandwidth` set.
 fn limits(server: u64, cluster: u64) -> Limits {
     start(server, cluster, true)
 }
 
-/// With the defaults, on servers that are in use.
+/// The default limits, on servers that are in use.
 fn yielding() -> Limits {
     start(24 * MIB, 1024 * MIB, false)
 }
 
-/// With the defaults, and this load on servers 1 and 2.
+/// The default limits, with this load on servers 1 and 2.
 fn under_load(percent: u8) -> Limits {
     let limits = yielding();
     limits.set_loads([1, 2].map(|id| (ServerId(id), percent)).into());
@@ -38,7 +38,7 @@ const fn repair(counted: usize, size: u64) -> Urgency {
     Urgency { is_move: false, counted, size }
 }
 
-/// Copies so many files between two servers, each as soon as it may.
+/// The time that the limits take to admit `files` copies between two servers, one after another.
 async fn copied(limits: &Limits, servers: [u64; 2], files: u32, size: u64) -> Duration {
     let begun = Instant::now();
     for _ in 0..files {
@@ -247,7 +247,7 @@ async fn moves_on_either_server_do_not_starve_a_repair() {
         tokio::time::sleep(10 * SOON).await;
         tokio::time::timeout(LONGEST_CYCLE, limits.place(repair(2, MIB), &[1, 2].map(ServerId))).await.is_ok()
     };
-    // The rests of servers 1 and 2 never end at the same time.
+    // The pauses of servers 1 and 2 never end at the same time.
     tokio::select! {
         () = moves([1, 3], Duration::ZERO) => {}
         () = moves([2, 4], SOON) => {}
@@ -272,7 +272,7 @@ async fn last_copies_have_the_limits_of_idle_servers_under_any_load() {
 
 #[tokio::test(start_paused = true)]
 async fn other_repairs_yield_in_proportion_to_the_load() {
-    // A step takes 50 ms, and the full rest 150 ms.
+    // A step takes 50 ms, and the longest pause 150 ms.
     for (load, steps, lane_mib) in [(10, 125, 45), (25, 80, 18), (50, 50, 9), (100, 50, 9)] {
         assert_eq!(throughput(&under_load(load), repair(2, MIB), SOON).await, (1, steps), "at {load} %");
         assert_eq!(lane_speed(&under_load(load), 2).await, lane_mib * MIB);

@@ -23,12 +23,12 @@ use ringmaster_protocol::sealed::{unwrap, wrap};
 use ringmaster_protocol::secret::ClusterSecret;
 
 const LOOK: Duration = Duration::from_secs(1);
-/// The same while the secret is being changed.
+/// The polling interval during a rotation.
 const BUSY: Duration = Duration::from_millis(250);
-/// The same while users wait for the data key.
+/// The polling interval while this node lacks the data key.
 const EAGER: Duration = Duration::from_millis(50);
 
-/// Opens the data key of a cluster that has formed before, so that nobody who comes first is told to wait.
+/// Unwraps the data key of an existing cluster, so that the first requests are not rejected.
 pub(crate) async fn first(node: &App) {
     if let Ok(wrapped) = node.handle().read_local(|store| query::data_key(store)).await {
         node.secrets.learn(wrapped.as_ref());
@@ -51,7 +51,7 @@ pub(crate) async fn run(node: App) {
             secrets.read_again();
             secrets.renew();
         });
-        // It fails where the runtime is ending.
+        // This fails only during shutdown.
         if looking.await.is_err() {
             return;
         }
@@ -62,7 +62,7 @@ pub(crate) async fn run(node: App) {
     }
 }
 
-/// Whether the secret is being changed.
+/// Returns whether a rotation is in progress.
 async fn round(node: &App) -> anyhow::Result<bool> {
     let look = |store: &dyn ringmaster_domain::ReadStore| Ok((query::data_key(store)?, query::rotation(store)?));
     let (wrapped, rotation) = node.handle().read_local(look).await?;
@@ -80,7 +80,7 @@ async fn round(node: &App) -> anyhow::Result<bool> {
         steps::step(node, status.term, rotation, wrapped.map(|wrapped| wrapped.by)).await?
     } else if is_busy {
         match ask_leader(node.handle(), &PeerCall::Secrets(SecretsCall::Progress)).await {
-            // What it waits for with other keys says nothing of these.
+            // The leader's blockers are meaningful here only if it has the same keys.
             Ok(PeerReply::Secrets(reply)) if reply.names() != node.secrets.kept().ring.ids() => {
                 vec!["the leader: its secret file has different keys, or a different order".to_owned()]
             }
@@ -94,7 +94,7 @@ async fn round(node: &App) -> anyhow::Result<bool> {
     Ok(is_busy)
 }
 
-/// Has the data key wrapped by the key in use, or makes the cluster's first.
+/// Wraps the data key with the active secret. Generates a new data key if there is none, or its secret was stolen.
 async fn wrap_anew(node: &App, wrapped: Option<&WrappedKey>) -> anyhow::Result<()> {
     let kept = node.secrets.kept();
     let secret = kept.ring.first();
@@ -117,8 +117,8 @@ async fn wrap_anew(node: &App, wrapped: Option<&WrappedKey>) -> anyhow::Result<(
     Ok(())
 }
 
-/// Whoever has the old secret had the data key as well, and so all that follows from it. Nobody is served until this has ended,
-/// since no node has a data key meanwhile.
+/// A stolen secret exposes the data key and every credential derived from it. No user is served until this finishes,
+/// because no node has a data key meanwhile.
 async fn end_credentials(node: &App) -> anyhow::Result<()> {
     tracing::warn!(
         "the cluster secret is marked as stolen: revoking all sessions, access keys, links, one-time codes and \

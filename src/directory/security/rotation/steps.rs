@@ -1,14 +1,14 @@
-//! The leader's part of a change of the cluster secret.
+//! The leader's steps in a rotation of the cluster secret.
 //!
 //! ```text
 //! keys of all nodes:   old        old, new        new, old        new
 //! ```
 //!
-//! All directory nodes get the ring of the leader, each over a connection on which both have shown who they are, and write it
-//! into their files. Only when all have it, and all file servers believe its authorities and have a certificate by the first of
-//! them, the leader takes the next step. Nothing of it is remembered but the name of the new key: the files say the rest. So
-//! another leader goes on from its own file. Where that is a step behind, all go back that step, which harms nobody, since the
-//! rings of two neighbouring steps believe each other.
+//! The leader sends its key ring to all directory nodes over mutually authenticated connections, and they write it to
+//! their files. It takes the next step only when all have the ring, and all file servers trust its CAs and hold a
+//! certificate from the first. Only the new key's id is replicated, so a new leader resumes from its own file. If that
+//! file is one step behind, all nodes go back one step, which is safe because the rings of adjacent steps trust each
+//! other.
 
 use std::time::Duration;
 
@@ -24,13 +24,13 @@ use ringmaster_platform::task;
 use ringmaster_protocol::key_ring::{KeyRing, MOST_KEYS};
 use ringmaster_protocol::secret::ClusterSecret;
 
-/// It is wrapped anew in a moment.
+/// The blocker that is reported until the data key has been rewrapped.
 const DATA_KEY: &str = "the data key";
 /// A disk may be slow to write a file.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// One step, where all is ready for it; else what is waited for. Where nobody has asked for a change, the keys are in somebody's
-/// hands, and this only tells who does not have the same.
+/// Takes the next step if possible, and otherwise returns the blockers. Without a `rotation` the keys are managed
+/// manually, and this only reports the members whose keys differ.
 pub(super) async fn step(
     node: &App,
     term: u64,
@@ -56,7 +56,7 @@ pub(super) async fn step(
         return Ok(waits_for);
     }
     match next(&kept.ring, to)? {
-        // What is wrapped by the old key would be lost with it.
+        // The old key must stay while it wraps the data key.
         Some(ring) if ring.keys().len() == 1 && wrapped_by != Some(to) => Ok(vec![DATA_KEY.to_owned()]),
         Some(ring) => {
             write(node, ring).await?;
@@ -73,7 +73,7 @@ pub(super) async fn step(
     }
 }
 
-/// The ring of the next step; nothing where this is the last.
+/// The key ring of the next step; `None` after the last.
 fn next(ring: &KeyRing, to: SecretId) -> anyhow::Result<Option<KeyRing>> {
     let (new, old): (Vec<_>, Vec<_>) = ring.keys().iter().cloned().partition(|key| key.id() == to);
     if ring.first().id() != to {
@@ -82,7 +82,7 @@ fn next(ring: &KeyRing, to: SecretId) -> anyhow::Result<Option<KeyRing>> {
     if old.is_empty() { Ok(None) } else { KeyRing::new(new, Vec::new()).map(Some) }
 }
 
-/// The leader has no new key yet: another one may have made it and died, or nobody.
+/// Fetches the new key from another node if a previous leader has distributed it, and otherwise generates one.
 async fn find_or_make(node: &App, rotation: Rotation) -> anyhow::Result<Vec<String>> {
     if let Some(to) = rotation.to {
         let mut silent = Vec::new();
@@ -106,7 +106,7 @@ async fn find_or_make(node: &App, rotation: Rotation) -> anyhow::Result<Vec<Stri
     let mut keys = node.secrets.kept().ring.keys().to_vec();
     keys.truncate(MOST_KEYS - 1);
     keys.push(fresh);
-    // Into the file first: a name without a key would have the next leader look for it.
+    // Write the file first, or the next leader might search for a key that was never stored.
     write(node, KeyRing::new(keys, Vec::new())?).await?;
     change(node, command::FollowRotation { before: rotation, next: Some(Rotation { to: Some(to) }) }.into()).await?;
     tracing::info!(secret = %to, "generated a new cluster secret");
@@ -118,7 +118,8 @@ async fn write(node: &App, ring: KeyRing) -> anyhow::Result<()> {
     task::spawn_blocking(move || secrets.write(ring)).await?
 }
 
-/// Who does not go by this ring yet. The leader of a term gives it to the directory nodes.
+/// Describes the members that do not use `ring` yet. With `leader_term`, first sends the ring to the directory nodes
+/// that lack it.
 async fn waited_for(node: &App, ring: &KeyRing, leader: Option<u64>) -> anyhow::Result<Vec<String>> {
     let (names, mut waits_for) = (ring.ids(), Vec::new());
     for (id, told) in ask_all(node, &SecretsCall::Tell).await {
@@ -149,7 +150,7 @@ async fn waited_for(node: &App, ring: &KeyRing, leader: Option<u64>) -> anyhow::
     Ok(waits_for)
 }
 
-/// What each other directory node answers.
+/// Sends `call` to every other directory node, and returns the replies.
 pub(crate) async fn ask_all(node: &App, call: &SecretsCall) -> Vec<(NodeId, Result<SecretsReply, String>)> {
     let members = node.handle().status().members;
     let others = members.iter().map(|member| member.id).filter(|id| *id != node.node_id);
@@ -166,7 +167,7 @@ async fn ask_one(node: &App, id: NodeId, call: &SecretsCall) -> Result<SecretsRe
     }
 }
 
-/// For what the leader does by itself.
+/// Proposes a command on the leader's own behalf.
 pub(super) async fn change(node: &App, command: Command) -> anyhow::Result<()> {
     if let Err(error) = node.command(command).await {
         bail!("{} ({})", error.detail, error.cause.unwrap_or_default());
@@ -182,7 +183,7 @@ mod tests {
     fn each_step_believes_the_one_before_and_the_last_has_the_new_key_alone() {
         let key = |byte| ClusterSecret::from_bytes([byte; 32]);
         let to = key(9).id();
-        // With what an attempt that was broken off has left.
+        // Key 2 is left over from an interrupted rotation.
         let mut ring = KeyRing::new(vec![key(1), key(2), key(9)], Vec::new()).expect("a ring");
         let mut seen = Vec::new();
         while let Some(after) = next(&ring, to).expect("a ring") {

@@ -1,4 +1,4 @@
-//! What directory nodes ask of one another about the cluster secret.
+//! Calls between directory nodes about the cluster secret.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,28 +14,28 @@ use ringmaster_protocol::secret::ClusterSecret;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SecretsCall {
-    /// Which keys it believes.
+    /// Asks for the ids of the keys that the node trusts.
     Tell,
-    /// Have these keys in the file from now on, says the leader of that term.
+    /// The leader of `term` instructs the node to store and use these keys.
     Take { keys: Passed, term: u64 },
-    /// The keys themselves.
+    /// Asks for the node's secret keys, which are returned in `given`.
     Give,
-    /// Whether it could write its file.
+    /// Checks that the node can write its secret file.
     Try,
-    /// To the leader: what a change of the secret waits for.
+    /// Asks the leader for the conditions that the rotation is waiting for.
     Progress,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SecretsReply {
-    /// The names of the keys that are believed, the one in use first.
+    /// The ids of the trusted keys, the active key first.
     names: Vec<u64>,
     given: Option<Passed>,
     pub(crate) waits_for: Vec<String>,
     pub(crate) fault: Option<String>,
 }
 
-/// Keys on their way from one directory node to another, which has shown that it is one. They are in no log.
+/// Secret keys in transit between authenticated directory nodes. `Debug` hides them from logs.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Passed(Vec<String>);
 
@@ -51,7 +51,7 @@ impl Passed {
     }
 
     /// # Errors
-    /// When it is no key ring.
+    /// When the keys do not form a valid ring.
     pub(super) fn read(&self) -> anyhow::Result<KeyRing> {
         KeyRing::new(self.0.iter().map(|text| ClusterSecret::parse(text)).collect::<anyhow::Result<_>>()?, Vec::new())
     }
@@ -62,20 +62,20 @@ impl SecretsReply {
         self.names.iter().copied().map(SecretId).collect()
     }
 
-    /// Nothing where the other node gave none.
+    /// The keys in the reply, if it has any.
     pub(crate) fn given(&self) -> Option<KeyRing> {
         self.given.as_ref()?.read().ok()
     }
 }
 
 impl Secrets {
-    /// Answers another directory node. `now` is the term as this node knows it.
+    /// Handles a call from another directory node.
     pub(crate) async fn answer(self: Arc<Self>, call: SecretsCall, now: u64) -> SecretsReply {
         let answering = task::spawn_blocking(move || {
             let (mut given, mut waits_for) = (None, Vec::new());
             let done = match call {
                 SecretsCall::Tell => Ok(()),
-                // Late words of a former leader would bring a key back that has ended.
+                // A delayed call from a former leader could restore a retired key.
                 SecretsCall::Take { term, .. } if term < now => Err(anyhow!("another node is now the leader")),
                 SecretsCall::Take { keys, .. } => keys.read().and_then(|ring| self.write(ring)),
                 SecretsCall::Try => self.check_writable(),

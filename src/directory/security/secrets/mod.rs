@@ -6,8 +6,8 @@
 //!                                                         fingerprints of requests
 //! ```
 //!
-//! So a change of the cluster secret leaves what users have as it is: one row is wrapped anew. `rotation` keeps this up with the
-//! file and the state, and has the secret changed.
+//! Rotating the cluster secret therefore rewraps one row and leaves users' credentials valid. `rotation` keeps this
+//! module in step with the file and the state, and drives rotations.
 
 mod message;
 
@@ -29,32 +29,32 @@ use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::signature::SigningKey;
 use ringmaster_trust::{CertificateAuthority, Credentials, Identity, LIFETIME_MS};
 
-/// The key ring, and the authorities that follow from it.
+/// The key ring and the CAs derived from it.
 pub(crate) struct Kept {
     pub(crate) ring: KeyRing,
-    /// One for each key.
+    /// One CA per key, in the ring's order.
     authorities: Vec<CertificateAuthority>,
-    /// When this node took its own certificate, by the agreed time.
+    /// When this node issued its own certificate, in agreed time.
     certified_ms: u64,
 }
 
 impl Kept {
-    /// The one that signs.
+    /// The CA that issues certificates.
     pub(crate) fn authority(&self) -> &CertificateAuthority {
         &self.authorities[0]
     }
 
-    /// Those that are believed, the one that signs first.
+    /// The public keys of the trusted CAs, the signing CA first.
     pub(crate) fn publics(&self) -> Vec<PublicKey> {
         publics(&self.authorities)
     }
 }
 
-/// The data key, as it was found.
+/// The data key, with the stored row from which it was unwrapped.
 struct Data {
     wrapped: WrappedKey,
     key: ClusterSecret,
-    /// Signs what file servers come with to other file servers.
+    /// Signs the capabilities that file servers present to each other.
     capabilities: SigningKey,
 }
 
@@ -62,17 +62,17 @@ pub(crate) struct Secrets {
     file: PathBuf,
     identity: Identity,
     clock: SharedClock,
-    /// What members see of this node, and whom it believes.
+    /// This node's certificate and trusted CAs.
     pub(crate) credentials: Credentials,
     kept: RwLock<Arc<Kept>>,
     data: RwLock<Option<Data>>,
-    /// In the place of a data key that is not known: nothing opens by it, and nobody is let in meanwhile.
+    /// A random key that is used while the data key is unknown, so that no credential verifies.
     nobodys: ClusterSecret,
-    /// The secret that wraps the data key, where this node does not have it: the log has been told.
+    /// The id of the wrapping secret if this node lacks it, so that the error is logged only once.
     lacks: Mutex<Option<SecretId>>,
-    /// Held by who reads or writes the file. What was wrong with it the last time.
+    /// The last error in reading the secret file. The lock also serializes access to the file.
     fault: Mutex<Option<String>>,
-    /// What a change of the secret waits for, as the leader says.
+    /// The conditions that a rotation is waiting for, according to the leader.
     waits_for: Mutex<Vec<String>>,
 }
 
@@ -103,22 +103,22 @@ impl Secrets {
         Arc::clone(&self.kept.read())
     }
 
-    /// The key from which follows what users have.
+    /// The key from which users' credentials derive.
     pub(crate) fn data_key(&self) -> ClusterSecret {
         let data = self.data.read();
         data.as_ref().map_or_else(|| self.nobodys.clone(), |data| data.key.clone())
     }
 
-    /// Signs what file servers come with to other file servers.
+    /// The key that signs the capabilities which file servers present to each other.
     pub(crate) fn capabilities(&self) -> SigningKey {
         let data = self.data.read();
         data.as_ref().map_or_else(|| signer(&self.nobodys), |data| data.capabilities.clone())
     }
 
-    /// Whether users can be served.
+    /// Checks that this node has the data key, which it needs to serve users.
     ///
     /// # Errors
-    /// When the data key is not known: the cluster is new, or its secret is not the one of this node's file.
+    /// When the cluster is new, or this node's file lacks the secret that wraps the data key.
     pub(crate) fn is_open(&self) -> ApiResult<()> {
         if self.data.read().is_some() {
             return Ok(());
@@ -128,7 +128,7 @@ impl Secrets {
         Err(ApiError::new(Code::NoLeader, detail))
     }
 
-    /// Opens the data key as it is stored now.
+    /// Unwraps the stored data key and makes it current.
     pub(crate) fn learn(&self, wrapped: Option<&WrappedKey>) {
         let kept = self.kept();
         let mut data = self.data.write();
@@ -152,7 +152,7 @@ impl Secrets {
         }
     }
 
-    /// Reads the file again. What cannot be used changes nothing but the log. It blocks.
+    /// Reloads the secret file. An unusable file is logged and ignored. Blocks on I/O.
     pub(crate) fn read_again(&self) {
         let mut fault = self.fault.lock();
         let read = KeyRing::read(&self.file).and_then(|ring| self.take(ring));
@@ -163,10 +163,10 @@ impl Secrets {
         *fault = now;
     }
 
-    /// Writes another ring into the file, and goes by it. It blocks.
+    /// Writes `ring` to the secret file and activates it. Blocks on I/O.
     ///
     /// # Errors
-    /// When the file cannot be written: with the way to do it by hand.
+    /// When the file cannot be written. The message explains manual rotation.
     pub(crate) fn write(&self, ring: KeyRing) -> anyhow::Result<()> {
         let _alone = self.fault.lock();
         let is_there = KeyRing::read(&self.file).is_ok_and(|read| is_same(&read, &ring));
@@ -177,7 +177,7 @@ impl Secrets {
     }
 
     /// # Errors
-    /// When the file cannot be written: with the way to do it by hand.
+    /// When the file cannot be written. The message explains manual rotation.
     fn check_writable(&self) -> anyhow::Result<()> {
         KeyRing::check_writable(&self.file).with_context(|| self.by_hand())
     }
@@ -208,7 +208,7 @@ impl Secrets {
             "the cluster secret was changed: the first key is active, and all keys are trusted"
         );
         self.keep(Kept { ring, authorities, certified_ms });
-        // What was waited for before says nothing of these keys.
+        // The previous blockers do not apply to the new keys.
         self.note_waits(vec!["a response from the other nodes".to_owned()]);
         Ok(())
     }
@@ -217,12 +217,12 @@ impl Secrets {
         *self.kept.write() = Arc::new(kept);
     }
 
-    /// Takes a new certificate long before the old one ends. A machine that slept does so when it wakes up, since it looks
-    /// often.
+    /// Renews the certificate after half of its lifetime. This is called often, so a suspended machine renews soon
+    /// after it resumes.
     pub(crate) fn renew(&self) {
         let _alone = self.fault.lock();
         let (kept, now) = (self.kept(), self.clock.agreed_ms());
-        // Also where the agreed time went back.
+        // Also renew if the agreed time has jumped backwards.
         if now.abs_diff(kept.certified_ms) < LIFETIME_MS / 2 {
             return;
         }
@@ -236,7 +236,7 @@ impl Secrets {
         }
     }
 
-    /// What a change of the secret waits for.
+    /// The conditions that a rotation is waiting for.
     pub(crate) fn waits_for(&self) -> Vec<String> {
         self.waits_for.lock().clone()
     }
@@ -245,7 +245,7 @@ impl Secrets {
         *self.waits_for.lock() = waits_for;
     }
 
-    /// What is wrong with the file of this node.
+    /// The last error in reading this node's secret file.
     fn fault(&self) -> Option<String> {
         self.fault.lock().clone()
     }

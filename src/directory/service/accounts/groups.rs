@@ -1,4 +1,4 @@
-//! Groups of users, with which things are shared at once.
+//! User groups, which let an item be shared with many users at once.
 
 use super::check_name;
 use crate::error::ApiResult;
@@ -11,7 +11,7 @@ impl Caller {
     /// The groups that the caller is in.
     ///
     /// # Errors
-    /// When a program asks.
+    /// When the caller uses an access key.
     pub async fn groups(&self) -> ApiResult<Vec<GroupStat>> {
         Ok(self.read(|store, who| query::groups_of(store, who.user)).await??)
     }
@@ -19,39 +19,39 @@ impl Caller {
     /// All groups.
     ///
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn all_groups(&self, Paging { cursor, limit }: Paging) -> ApiResult<GroupPage> {
         Ok(self.read_many(move |store, who| query::groups(store, who.user, cursor.as_deref(), limit)).await??)
     }
 
-    /// Who is in a group.
+    /// The members of a group.
     ///
     /// # Errors
-    /// When the caller is neither in it nor an admin.
+    /// When the caller is neither a member nor an admin.
     pub async fn group_members(&self, group: String) -> ApiResult<Vec<MemberStat>> {
         known_length(&group)?;
         Ok(self.read_many(move |store, who| query::group_members(store, who.user, &group)).await??)
     }
 
-    /// Makes a group without members.
+    /// Creates an empty group.
     ///
     /// # Errors
-    /// When the caller is no admin, or a user or a group has the name.
+    /// When the caller is not an admin, or a user or group already has the name.
     pub async fn add_group(&self, name: String) -> ApiResult<()> {
         check_name(&name)?;
         self.change_as_admin(|user| command::AddGroup { user, name }.into()).await.map(drop)
     }
 
-    /// Removes a group. Its members lose what they reached by it alone.
+    /// Removes a group. Its members lose the access that they had only through it.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such group.
+    /// When the caller is not an admin, or there is no such group.
     pub async fn remove_group(&self, name: String) -> ApiResult<()> {
         known_length(&name)?;
         self.change_as_admin(|user| command::RemoveGroup { user, name }.into()).await.map(drop)
     }
 
-    /// Takes a user into a group, or says anew whether the user manages it.
+    /// Adds a user to a group, or changes whether a member is a manager.
     ///
     /// # Errors
     /// When the caller does not manage the group, or there is no such user.
@@ -61,7 +61,7 @@ impl Caller {
         self.change(|user| command::SetGroupMember { user, group, username, manager }.into()).await.map(drop)
     }
 
-    /// Takes a user out of a group; users may take out themselves.
+    /// Removes a user from a group. Users may remove themselves.
     ///
     /// # Errors
     /// When the caller does not manage the group, or the user is not in it.

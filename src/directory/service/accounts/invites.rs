@@ -1,4 +1,4 @@
-//! Invitations: an admin gives one away, and whoever has it makes one account.
+//! Invitations. An admin issues them, and each allows one signup.
 
 use super::hash_of;
 use crate::error::{ApiError, ApiResult};
@@ -8,7 +8,7 @@ use ringmaster_domain::{Asked, Command, Outcome, Sha256, WallTime, command, quer
 
 const DEFAULT_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
-/// An invitation, at the only time that it is shown.
+/// A new invitation with its secret, which is shown only once.
 pub struct MadeInvite {
     pub invite: String,
     pub hash: Sha256,
@@ -16,11 +16,11 @@ pub struct MadeInvite {
 }
 
 impl Caller {
-    /// Makes an invitation that holds for so many milliseconds, or for a week. It follows from the operation, as a lock token
-    /// does: a repeat is answered with the same one, though only its hash is stored.
+    /// Creates an invitation that is valid for `ttl_ms`, by default a week. The secret derives from the operation id,
+    /// so a retry returns the same one although only its hash is stored.
     ///
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn make_invite(&self, ttl_ms: Option<u64>) -> ApiResult<MadeInvite> {
         let (node, user, name) = (self.node(), self.admin().await?, self.name());
         let invite = hex::encode(&node.data_key().mac("invite", &[&user.0.to_be_bytes(), name.id.as_bytes()])[..20]);
@@ -36,16 +36,16 @@ impl Caller {
         }
     }
 
-    /// Those that stand, each with who made it.
+    /// The valid invitations, each with its creator's name.
     ///
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn invites(&self) -> ApiResult<Vec<(Sha256, Invite, String)>> {
         self.read_many_as_admin(query::invites).await
     }
 
     /// # Errors
-    /// When the caller is no admin, or it does not stand.
+    /// When the caller is not an admin, or there is no such invitation.
     pub async fn revoke_invite(&self, hash: Sha256) -> ApiResult<()> {
         self.change_as_admin(|user| command::RevokeInvite { user, hash }.into()).await.map(drop)
     }

@@ -1,4 +1,4 @@
-//! Access keys: a user lets programs act, within bounds.
+//! Access keys, with which programs act for a user within a restricted scope.
 
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::{Caller, SecretKey};
@@ -9,7 +9,7 @@ use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{AccessKey, Asked, Outcome, Permission, Schema, WallTime, command};
 use ringmaster_protocol::sealed::seal;
 
-/// Of the mac that a secret key is made of, so many bytes: 160 bits.
+/// The length of a secret key, which is a MAC truncated to 160 bits.
 const SECRET_BYTES: usize = 20;
 
 /// The access key ID and the secret of a key from another store.
@@ -32,16 +32,16 @@ impl ImportedKey {
     }
 }
 
-/// A key that is to be made.
+/// The parameters of a new access key.
 #[derive(Clone, Debug)]
 pub struct NewKey {
-    /// What its user calls it.
+    /// A label chosen by the user.
     pub name: String,
-    /// What it is bound to, if it is not to reach all that its user does.
+    /// The file or folder to which the key is restricted, if any.
     pub bound_to: Option<FileRef>,
     pub permission: Permission,
     pub expires_at: Option<WallTime>,
-    /// What its link asks for beside the url.
+    /// The password that visitors of the key's link must enter.
     pub password: Option<String>,
     pub downloads: Option<u32>,
     /// The limits of an upload link.
@@ -60,11 +60,11 @@ pub struct MadeKey {
 }
 
 impl Caller {
-    /// Makes an access key. Both halves follow from the operation, as a lock token does: a repeat is answered with the same
-    /// ones, though only the sealed secret is stored.
+    /// Creates an access key. The ID and the secret derive from the operation id, so a retry returns the same pair
+    /// although only the encrypted secret is stored.
     ///
     /// # Errors
-    /// When a program asks, what it is to be bound to is out of reach, or the caller has too many.
+    /// When the caller uses an access key, cannot access `bound_to`, or has too many keys.
     pub async fn make_key(&self, new: NewKey) -> ApiResult<MadeKey> {
         let (node, actor, name) = (self.node(), self.actor().await?, self.name());
         let user = actor.user;
@@ -138,19 +138,17 @@ impl Caller {
         }
     }
 
-    /// The caller's keys that hold, the newest first.
+    /// The caller's valid keys, the newest first.
     ///
     /// # Errors
-    /// When a program asks.
+    /// When the caller uses an access key.
     pub async fn keys(&self) -> ApiResult<Vec<KeyStat>> {
         let floor = self.node().handle().cluster_time();
         self.read_in_person(move |store, session| query::access_keys(store, session.user, floor)).await
     }
 
-    /// Ends a key.
-    ///
     /// # Errors
-    /// When a program asks, or the caller has no such key.
+    /// When the caller uses an access key, or has no such key.
     pub async fn revoke_key(&self, access_key: AccessKey) -> ApiResult<()> {
         self.change(|user| command::RevokeKey { user, access_key }.into()).await.map(drop)
     }

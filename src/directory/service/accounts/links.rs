@@ -18,7 +18,7 @@ use ringmaster_protocol::visit::{is_pass, pass};
 
 /// A valid link, as one visitor finds it.
 pub struct Link {
-    /// Its file or directory.
+    /// The linked file or directory.
     pub top: FileId,
     /// The username of its creator.
     pub sender: String,
@@ -61,7 +61,7 @@ impl Caller {
     pub async fn links(&self, of: Option<FileRef>) -> ApiResult<Vec<OwnLink>> {
         let mut keys = self.keys().await?;
         keys.retain(|KeyStat { row, .. }| is_link(row.bound_to, row.permission, row.terms.as_ref()));
-        // `Proof::check` never accepts an imported key as a link.
+        // `CallerCredential::check` never accepts an imported key as a link.
         keys.retain(|key| key.row.imported_id.is_none());
         if let Some(file) = of {
             let item = self.stat(file).await?;
@@ -75,10 +75,10 @@ impl Caller {
         Ok(keys.into_iter().map(with_secret).collect())
     }
 
-    /// The link that the caller follows. `shown` is the pass of who has met its terms before.
+    /// The link that the caller is visiting. `visitor_pass` proves that its terms were met earlier.
     ///
     /// # Errors
-    /// When it has ended, or never was one.
+    /// When the link is invalid, expired or revoked.
     pub async fn link(&self, shown: Option<&str>) -> ApiResult<Link> {
         let standing = match self.access_key().await {
             Err(error) if error.code == Code::Unauthenticated => return Err(no_link()),
@@ -94,15 +94,15 @@ impl Caller {
         Ok(Link { top, sender: username, terms, uploads, has_password, key: scope.key })
     }
 
-    /// Lets a visitor in who meets the link's terms, for an hour: answers with the pass. One who has it already is not counted
-    /// again.
+    /// Admits a visitor who meets the link's terms, and returns a pass that is valid for an hour. A visitor with a pass
+    /// is not counted again.
     ///
     /// # Errors
-    /// When the password is wrong, there were too many wrong ones, or no download is left.
+    /// When the password is wrong, too many attempts have failed, or no download is left.
     pub async fn visit(&self, link: &Link, visit: Visit) -> ApiResult<Option<String>> {
         let Some(terms) = &link.terms else { return Ok(None) };
         let node = self.node();
-        // What is out of reach uses nothing up.
+        // An inaccessible target must not use up a download or a password attempt.
         self.stat(FileRef::Id(link.top)).await?;
         if let Some(hash) = &terms.password_hash {
             let budget = format!("link {}", link.key);
@@ -125,7 +125,7 @@ impl Caller {
     }
 }
 
-/// The same words whatever is wrong with it.
+/// The error for any unusable link, which does not reveal the cause.
 pub fn no_link() -> ApiError {
     ApiError::new(Code::NotFound, "this link is invalid, has expired or was revoked: ask the sender for a new one")
 }

@@ -1,4 +1,4 @@
-//! A password, or a one-time code, becomes a session.
+//! Login with a password or a one-time code.
 
 use tokio::time::Instant;
 
@@ -14,17 +14,17 @@ use ringmaster_protocol::accounts::LogIn;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::setup::SetupCode;
 
-/// A session, at the only time that its token is shown.
+/// A new session with its token, which is shown only once.
 pub struct Opened {
     pub token: String,
     pub user: UserId,
     pub expires_at: WallTime,
 }
 
-/// Opens a session. `agent` is what the client calls itself, for its user to see.
+/// Opens a session. `agent` is the client's name, shown in the user's session list.
 ///
 /// # Errors
-/// When the name or the password is wrong, or there were too many wrong ones.
+/// When the name or the password is wrong, or too many attempts have failed.
 pub async fn log_in(node: &App, asked: LogIn, by: &Connection, agent: String) -> ApiResult<Opened> {
     check_name(&asked.username)?;
     node.secrets.is_open()?;
@@ -81,12 +81,12 @@ pub async fn log_in(node: &App, asked: LogIn, by: &Connection, agent: String) ->
     }
 }
 
-/// What a login's password comes to.
+/// The result of checking a login's password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Proof {
     Wrong,
     Right,
-    /// It is the user's one-time code, of which this is stored.
+    /// The password is the user's one-time code, which has this hash.
     Code(Sha256),
     /// The new password is the current one: the response to the login that set it was lost.
     AlreadySet,
@@ -97,8 +97,8 @@ fn is_current_code(node: &App, user: Option<&User>, given: Sha256) -> bool {
     code.is_some_and(|code| code.expires_at > node.handle().cluster_time() && code.hash == given)
 }
 
-/// `like_code` says that the password has the form of a one-time code. Only then is the new password checked as well:
-/// otherwise one attempt would test two guesses.
+/// `looks_like_code` means that the password has the form of a one-time code. Only then is the new password checked as
+/// well: otherwise one attempt would test two guesses.
 async fn prove(node: &App, asked: &LogIn, user: Option<&User>, like_code: bool, whose: Standing) -> ApiResult<Proof> {
     let stored = user.map(|user| user.password_hash.clone()).filter(|hash| hash != NO_PASSWORD);
     if node.passwords.is_right(asked.password.clone(), stored.clone(), whose).await? {
@@ -110,7 +110,7 @@ async fn prove(node: &App, asked: &LogIn, user: Option<&User>, like_code: bool, 
     }
 }
 
-/// The hash of the password that a user sets by a one-time code.
+/// Sets a new password with a one-time code, and returns its hash.
 async fn set_by_code(node: &App, user: &User, code: Sha256, new: Option<String>) -> ApiResult<String> {
     let Some(new) = new else {
         let detail = "this is a one-time code: log in with the code and a new password (API: `new_password`; CLI: \

@@ -1,6 +1,6 @@
 //! Account operations for all APIs: signup, login, sessions, access keys, links, groups and user administration.
 //!
-//! What has a password in it is hashed here (`logins`), and no rule of who may have an account is: that is `apply`'s.
+//! Passwords are hashed on this node (`logins`). The rules on who may have an account are enforced by `apply`.
 
 mod groups;
 mod invites;
@@ -35,7 +35,7 @@ use ringmaster_platform::hashing::sha256;
 /// The longest username, in bytes.
 const LONGEST_NAME: usize = 64;
 
-/// No text of any length goes into the log: the cluster's own rule is checked here, before the work, and by `apply`.
+/// Rejects an oversized name before any work is done, and before it can enter the Raft log. `apply` checks it again.
 fn check_name(username: &str) -> ApiResult<()> {
     if username.len() > LONGEST_NAME {
         return Err(ApiError::invalid("the name is longer than 64 bytes: choose a shorter one"));
@@ -43,17 +43,17 @@ fn check_name(username: &str) -> ApiResult<()> {
     Ok(())
 }
 
-/// What is stored of a secret that is told once.
+/// The stored hash of a secret that is shown only once.
 fn hash_of(secret: &str) -> Sha256 {
     sha256(secret)
 }
 
-/// The neighbours that share a budget with whoever called.
+/// The client's address block, whose addresses share a rate limit.
 fn block(by: &Connection) -> Option<Block> {
     by.address.map(Block::of)
 }
 
-/// The account that a change was answered with.
+/// Extracts the user's id and name from an outcome.
 fn account(outcome: Outcome) -> ApiResult<(UserId, String)> {
     match outcome {
         Outcome::User { user_id, username, .. } => Ok((user_id, username)),

@@ -1,7 +1,8 @@
-//! Logins by an issuer of OpenID Connect: a browser goes there and comes back with a code, or a program brings a token.
+//! Logins through an OpenID Connect provider: a browser returns with an authorization code, or a program presents a
+//! token.
 //!
-//! Who somebody is goes by the issuer's own word for him, which it never gives to anybody else, and never by a name. A name
-//! that is taken here stays whose it is, until that user links the two while logged in.
+//! A user is identified by the provider's subject, which is never reassigned, and never by name. An existing account
+//! with the same name is used only after its owner logs in and links the identity.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -22,15 +23,15 @@ use ringmaster_platform::hashing::sha256;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::sign_in::{Came, LONGEST_CODE, SignIn};
 
-/// By what somebody shows that the issuer knows him.
+/// The evidence of a login at the identity provider.
 pub enum Shown {
-    /// What a browser has brought back, in its cookie.
+    /// The browser's sign-in cookie, which holds the authorization code.
     Browser(Option<String>),
-    /// A token of the issuer's that a program has.
+    /// A token that the provider has issued to a program.
     Token(String),
 }
 
-/// What a browser brings back from the issuer, in the words of OAuth.
+/// The parameters of an OAuth authorization response.
 #[derive(Clone, Debug, Default)]
 pub struct Back {
     pub state: String,
@@ -40,23 +41,23 @@ pub struct Back {
     pub error_description: Option<String>,
 }
 
-/// What a user has to log in with.
+/// The ways in which a user can log in.
 pub struct WaysIn {
     pub identity: Option<Identity>,
     pub password: bool,
 }
 
-/// The page at which a browser begins, and the issuer's host; nothing where there is no issuer.
+/// The URL at which a browser starts single sign-on, and the provider's host; `None` if no provider is configured.
 pub fn entrance(node: &Node) -> Option<(String, String)> {
     let by = node.by_issuer.as_ref()?;
     let host = url::Url::parse(by.issuer.name()).ok()?.host_str()?.to_owned();
     Some((format!("{}/oidc/begin", by.public_url), host))
 }
 
-/// Begins a login: where the browser goes, if the issuer can be asked, and the cookie that it takes along.
+/// Starts a login. Returns the authorization URL, unless the provider is unavailable, and the sign-in cookie.
 ///
 /// # Errors
-/// When no issuer is configured.
+/// When no identity provider is configured.
 pub async fn begin_sign_in(node: &App) -> ApiResult<(Option<String>, String)> {
     let by = configured(node)?;
     let redirect_uri = format!("{}/oidc/callback", by.public_url);
@@ -73,10 +74,11 @@ pub async fn begin_sign_in(node: &App) -> ApiResult<(Option<String>, String)> {
     Ok((location.ok(), sign_in.seal(&node.data_key(), node.clock.random())))
 }
 
-/// Takes up what a browser has brought back: the cookie from now on. Nothing where this browser has begun no such login.
+/// Processes the authorization response and returns the updated cookie; `None` if this browser did not start that
+/// login.
 ///
 /// # Errors
-/// When no issuer is configured.
+/// When no identity provider is configured.
 pub async fn end_sign_in(node: &App, cookie: Option<String>, back: Back) -> ApiResult<Option<String>> {
     let by = configured(node)?;
     let Some(mut sign_in) = opened(node, cookie) else { return Ok(None) };
@@ -112,10 +114,10 @@ pub async fn end_sign_in(node: &App, cookie: Option<String>, back: Back) -> ApiR
     Ok(Some(sign_in.seal(&node.data_key(), node.clock.random())))
 }
 
-/// Opens a session for whoever the issuer knows, and makes an account with the first one.
+/// Opens a session for a user whom the provider has authenticated. The first login creates the account.
 ///
 /// # Errors
-/// When the issuer does not know him or her, the name is taken, or there is no account for strangers.
+/// When authentication fails, the name is taken, or signup is not allowed.
 pub async fn log_in_by_issuer(node: &App, shown: Shown, by: &Connection, agent: String) -> ApiResult<Opened> {
     let issuer = configured(node)?;
     node.secrets.is_open()?;
@@ -148,17 +150,17 @@ pub async fn log_in_by_issuer(node: &App, shown: Shown, by: &Connection, agent: 
 }
 
 impl Caller {
-    /// Has the issuer let the caller in from now on, as whoever the browser has logged in there as.
+    /// Links the identity in `credential` to the caller's account, for future logins.
     ///
     /// # Errors
-    /// When the caller's login is no new one, or the issuer's is none.
+    /// When the caller has not logged in recently, or `credential` is invalid.
     pub async fn link_identity(&self, shown: Shown) -> ApiResult<()> {
         let node = self.node();
-        // Who asks is looked at before what there is.
+        // Authenticate the caller before revealing whether a provider is configured.
         self.has_just_logged_in().await?;
         let issuer = configured(node)?;
         let claims = prove(node, shown, self.connection()).await.map_err(|error| match error.code {
-            // That would say that the caller is not logged in here.
+            // `Unauthenticated` would imply that the caller's own session is invalid.
             Code::Unauthenticated => ApiError { code: Code::Forbidden, ..error },
             _ => error,
         })?;
@@ -169,13 +171,13 @@ impl Caller {
     }
 
     /// # Errors
-    /// When there is none, or the caller could not log in any more.
+    /// When no identity is linked, or it is the caller's only way to log in.
     pub async fn unlink_identity(&self) -> ApiResult<()> {
         self.change(|user| command::UnlinkIdentity { user }.into()).await.map(drop)
     }
 
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn ways_in(&self) -> ApiResult<WaysIn> {
         let user = self.read_in_person(|store, session| query::user_by_id(store, session.user)).await?;
         let user = user.ok_or_else(unlinked)?;
@@ -196,7 +198,7 @@ fn opened(node: &Node, cookie: Option<String>) -> Option<SignIn> {
     SignIn::open(&node.data_key(), &cookie?, node.clock.agreed_ms())
 }
 
-/// What the issuer says of who shows this. It counts as a login of the address: wrong ones are held up as wrong passwords are.
+/// Verifies the credential and returns its claims. Failures count against the client's address, like wrong passwords.
 async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
     let issuer = configured(node)?;
     let guess = node.guesses.begin_unnamed(block(by), Instant::now())?;
@@ -237,7 +239,7 @@ async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
             guess.ends(false, Instant::now());
             ApiError::new(Code::Unauthenticated, fault.to_string())
         }
-        // Nobody but the issuer has had a hand in it.
+        // The data came directly from the provider, so the client is not at fault.
         IdentityProviderError::Token(_) | IdentityProviderError::Wrong(_) => {
             let detail = "the identity provider sent an invalid response: log in with a password, and ask an admin to \
                 search this node's log for this request id";
@@ -246,7 +248,7 @@ async fn prove(node: &App, shown: Shown, by: &Connection) -> ApiResult<Claims> {
     })
 }
 
-/// What follows from a login that is under way, for the issuer.
+/// The state, nonce and PKCE values derived for one login attempt.
 struct Sent {
     state: String,
     nonce: String,
@@ -312,7 +314,7 @@ async fn known(node: &App, identity: &Identity, rights: &Rights) -> ApiResult<Op
     }
 }
 
-/// Gives a user the rights and the groups that the issuer's word gives, and takes those that it gave before.
+/// Updates the user's provider-managed admin right and groups to match the claims.
 async fn heed(
     node: &App,
     by: &Connection,
@@ -337,7 +339,7 @@ async fn heed(
     Ok(())
 }
 
-/// Makes a change for whoever is not logged in yet. It has an operation so that the audit tells from where.
+/// Proposes a command for a client that is not logged in yet. The operation records its address in the audit log.
 async fn change(node: &App, by: &Connection, command: Command) -> ApiResult<()> {
     let name = OperationName::of_signup(node, None, "", by);
     let operation = Some(name.operation(node, NOBODY, &Asked::change(command.clone())));

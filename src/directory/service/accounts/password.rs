@@ -1,4 +1,4 @@
-//! A user changes the password.
+//! Password changes by the user.
 
 use tokio::time::Instant;
 
@@ -12,10 +12,10 @@ use ringmaster_domain::{Asked, ReadStore, command, query};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
-    /// Changes the caller's password, or sets the first one. All other sessions of the caller's end.
+    /// Changes the caller's password, or sets the first one, and ends all the caller's other sessions.
     ///
     /// # Errors
-    /// When the old one is wrong, there is none and the caller's login is no new one, or the new one would be guessed.
+    /// When the old password is wrong, the new one is weak, or a first password is set without a recent login.
     pub async fn change_password(&self, old: String, new: String) -> ApiResult<()> {
         let node = self.node();
         let asked = Asked::Password { old: old.clone(), new: new.clone() };

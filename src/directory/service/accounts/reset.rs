@@ -1,4 +1,4 @@
-//! An operator has lost the admin.
+//! Recovery of admin access by an operator.
 
 use super::{account, check_name};
 use crate::error::ApiResult;
@@ -6,10 +6,10 @@ use crate::node::App;
 use crate::service::logins::{Standing, check_password};
 use ringmaster_domain::{Command, Proposal, UserId, command};
 
-/// Makes an account an admin's under a new password: for who has proven to have the cluster secret.
+/// Makes an account an admin and sets its password. The caller must have proven possession of the cluster secret.
 ///
 /// # Errors
-/// When the password would be guessed, or the name is none.
+/// When the password is weak or the name is invalid.
 pub async fn reset_admin(node: &App, username: String, password: String) -> ApiResult<(UserId, String)> {
     check_name(&username)?;
     check_password(&password, &username)?;

@@ -6,33 +6,33 @@ use ringmaster_domain::query::{self, SessionStat};
 use ringmaster_domain::{Command, command};
 use ringmaster_protocol::problem::Code;
 
-/// How new a login is that was made just now, in milliseconds.
+/// The maximum age of a login that counts as recent.
 const JUST_MS: u64 = 15 * 60 * 1000;
 
-/// Which sessions are to end.
+/// The sessions to end.
 #[derive(Clone, Copy, Debug)]
 pub enum Ended {
     One([u8; 16]),
-    /// All but the one that asks.
+    /// All except the current session.
     Others,
     All,
 }
 
 impl Caller {
-    /// The caller's sessions, and which of them asks.
+    /// The caller's sessions, and the id of the current one.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn sessions(&self) -> ApiResult<(Vec<SessionStat>, [u8; 16])> {
         let floor = self.node().handle().cluster_time();
         self.read_in_person(move |store, session| Ok((query::sessions(store, session.user, floor)?, session.mark)))
             .await
     }
 
-    /// Ends sessions of the caller's.
+    /// Ends the selected sessions of the caller.
     ///
     /// # Errors
-    /// When there is none of that name.
+    /// When there is no such session.
     pub async fn end_sessions(&self, which: Ended) -> ApiResult<()> {
         let node = self.node();
         let command = match which {
@@ -52,7 +52,7 @@ impl Caller {
         self.change(|_| command).await.map(drop)
     }
 
-    /// For what would let somebody in for good: whoever has stolen a session has mostly done so later.
+    /// Guards changes that grant permanent access, since a stolen session is rarely fresh.
     ///
     /// # Errors
     /// When the session was opened more than a quarter of an hour ago.
@@ -66,18 +66,18 @@ impl Caller {
         Ok(())
     }
 
-    /// Says whether what strangers share with the caller waits for an answer.
+    /// Sets whether shares from unfamiliar users need the caller's acceptance.
     ///
     /// # Errors
-    /// When a program asks.
+    /// When the caller uses an access key.
     pub async fn set_asks_first(&self, asks_first: bool) -> ApiResult<()> {
         self.change(|user| command::SetAsksFirst { user, asks_first }.into()).await.map(drop)
     }
 
-    /// Ends the session that asks.
+    /// Ends the current session.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn log_out(&self) -> ApiResult<()> {
         let token_hash = self.session().await?.token_hash;
         self.change(|_| command::CloseSession { token_hash }.into()).await.map(drop)

@@ -1,4 +1,4 @@
-//! A stranger makes an account.
+//! Account creation by unauthenticated clients.
 
 use tokio::time::Instant;
 
@@ -13,13 +13,13 @@ use ringmaster_protocol::accounts::Signup;
 use ringmaster_protocol::problem::Code;
 use ringmaster_protocol::setup::SetupCode;
 
-/// The owner of operations that nobody is logged in for: ids of users start at 1.
+/// The owner of unauthenticated operations. Real user ids start at 1.
 pub(super) const NOBODY: UserId = UserId(0);
 
-/// Makes an account, once under the client's name for it.
+/// Creates an account. `key` is the client's idempotency key.
 ///
 /// # Errors
-/// When the name is taken, the password would be guessed, or the stranger may not.
+/// When the name is taken, the password is weak, or signup is not allowed.
 pub async fn sign_up(node: &App, asked: Signup, by: &Connection, key: Option<&str>) -> ApiResult<(UserId, String)> {
     check_key(key)?;
     check_name(&asked.username)?;
@@ -29,7 +29,7 @@ pub async fn sign_up(node: &App, asked: Signup, by: &Connection, key: Option<&st
     let Signup { username, password, setup_code, invite } = asked;
     let asked = Asked::Signup { username: username.clone(), password: password.clone(), setup_code, invite };
     let operation = OperationName::of_signup(node, key, &username, by).operation(node, NOBODY, &asked);
-    // Before the work. A repeat is answered as the first was, though its invitation is used up.
+    // Check before hashing the password. A retry gets the first response, although its invitation is used up.
     let (id, floor) = (operation.id.clone(), node.handle().cluster_time());
     let look = move |store: &dyn ReadStore| match query::operation(store, NOBODY, &id)? {
         Some(_) => Ok(Ok(true)),
@@ -53,7 +53,7 @@ pub async fn sign_up(node: &App, asked: Signup, by: &Connection, key: Option<&st
     account(result?)
 }
 
-/// The log of another node may show the one of the secret before.
+/// Accepts the code of any trusted secret, since another node may have logged the previous one.
 fn is_setup_code(node: &App, code: &str) -> bool {
     node.secrets.kept().ring.keys().iter().any(|secret| SetupCode::of(secret).is(code))
 }

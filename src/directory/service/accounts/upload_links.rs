@@ -16,7 +16,7 @@ use ringmaster_protocol::problem::Code;
 /// A visitor's media type is not trusted. Readers infer the type of such a file from its name.
 const MEDIA_TYPE: &str = "application/octet-stream";
 
-/// What is known of a visitor's file before its bytes arrive.
+/// The declared properties of a visitor's file.
 pub struct LinkUpload<'a> {
     pub name: &'a str,
     pub length: Option<u64>,
@@ -27,7 +27,8 @@ impl Caller {
     /// Stores a new file in the directory of an upload link, and returns its size.
     ///
     /// # Errors
-    /// When the link is no upload link or still needs its password, when a limit is reached, and as for [`Self::store`].
+    /// When the link is not an upload link or still needs its password, when a limit is reached, and as for
+    /// [`Self::store`].
     pub async fn upload_by_link(&self, link: &Link, upload: LinkUpload<'_>, body: UploadBody<'_>) -> ApiResult<u64> {
         if link.uploads.is_none() {
             return Err(ApiError::new(Code::Forbidden, "this link does not accept uploads"));

@@ -1,4 +1,4 @@
-//! What an admin does with other accounts.
+//! User administration.
 
 use super::hash_of;
 use crate::error::{ApiError, ApiResult};
@@ -12,7 +12,7 @@ use ringmaster_protocol::setup::SetupCode;
 /// How long a user has to set a password.
 const CODE_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1000;
 
-/// By which a user sets a password, at the only time that it is shown.
+/// A code with which a user sets a password. It is shown only once.
 pub struct OneTimeCode {
     pub username: String,
     pub code: String,
@@ -23,7 +23,7 @@ impl Caller {
     /// All accounts.
     ///
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn users(&self, Paging { cursor, limit }: Paging) -> ApiResult<UserPage> {
         Ok(self.read_many_as_admin(move |store| query::users(store, cursor.as_deref(), limit)).await??)
     }
@@ -31,33 +31,32 @@ impl Caller {
     /// One account.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such user.
+    /// When the caller is not an admin, or there is no such user.
     pub async fn user_named(&self, username: String) -> ApiResult<UserStat> {
         known_length(&username)?;
         self.read_as_admin(move |store| query::user_stat(store, &username)).await?.ok_or_else(nobody)
     }
 
-    /// Makes an account.
+    /// Creates an account, and returns the code for its first password.
     ///
     /// # Errors
-    /// When the caller is no admin, or the name is taken.
+    /// When the caller is not an admin, or the name is taken.
     pub async fn add_user(&self, username: String) -> ApiResult<OneTimeCode> {
         let make = |user, username, code_hash| command::AddAccount { user, username, code_hash, ttl_ms: CODE_TTL_MS };
         self.with_code(username, |user, name, hash| make(user, name, hash).into()).await
     }
 
-    /// Gives a user who has lost the password a way to another one.
+    /// Issues a one-time code for a user who has lost the password.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such user.
+    /// When the caller is not an admin, or there is no such user.
     pub async fn reset_user(&self, username: String) -> ApiResult<OneTimeCode> {
         let make =
             |user, username, code_hash| command::ResetPassword { user, username, code_hash, ttl_ms: CODE_TTL_MS };
         self.with_code(username, |user, name, hash| make(user, name, hash).into()).await
     }
 
-    /// The code follows from the operation, as a lock token does: a repeat is answered with the same one, though only its hash
-    /// is stored.
+    /// The code derives from the operation id, so a retry returns the same one although only its hash is stored.
     async fn with_code(
         &self,
         username: String,
@@ -75,10 +74,10 @@ impl Caller {
         Ok(OneTimeCode { username, code, expires_at })
     }
 
-    /// Disables an account or takes it back, makes it an admin's or an ordinary one. What is not said stays.
+    /// Disables or enables an account, and grants or revokes admin rights. `None` leaves a value unchanged.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such user.
+    /// When the caller is not an admin, or there is no such user.
     pub async fn set_user(&self, username: String, disabled: Option<bool>, admin: Option<bool>) -> ApiResult<UserStat> {
         known_length(&username)?;
         let name = username.clone();
@@ -88,10 +87,10 @@ impl Caller {
         self.shown(username).await?.ok_or_else(nobody)
     }
 
-    /// How much a user may have; 0 for any number, and nothing for what the policy says.
+    /// Sets a user's quota. 0 means unlimited, and `None` the policy's default.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such user.
+    /// When the caller is not an admin, or there is no such user.
     pub async fn set_quota(
         &self,
         username: String,
@@ -104,10 +103,11 @@ impl Caller {
         self.user_named(username).await
     }
 
-    /// Removes an account; its files go to the heir, if there is one. Answers with what is left of it, which may be nothing.
+    /// Removes an account, and transfers its files to `heir` if given. Returns the account while its removal is still
+    /// in progress.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such user.
+    /// When the caller is not an admin, or there is no such user.
     pub async fn remove_user(&self, username: String, heir: Option<String>) -> ApiResult<Option<UserStat>> {
         known_length(&username)?;
         heir.as_deref().map_or(Ok(()), known_length)?;
@@ -118,7 +118,7 @@ impl Caller {
         self.shown(username).await
     }
 
-    /// After a change: the admin may have made himself an ordinary user.
+    /// Skips the admin check, because the preceding change may have revoked the caller's own admin rights.
     async fn shown(&self, username: String) -> ApiResult<Option<UserStat>> {
         Ok(self.node().handle().read(move |store| query::user_stat(store, &username)).await?)
     }

@@ -1,5 +1,5 @@
-//! The index of a backup at one log position, the bytes that it names, and the hold that keeps them meanwhile. Any node answers,
-//! a follower without troubling the leader with more than one round.
+//! The server side of a backup: the index at one log position, the blobs that it references, and the hold that protects
+//! them. Any node can serve it; a follower needs only one round trip to the leader.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -21,19 +21,19 @@ use ringmaster_platform::host::is_simulated;
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
-/// Pieces of an index (of 64 KiB or so) that wait for the network.
+/// Index chunks, of about 64 KiB each, that are buffered for the network.
 const WAITING: usize = 8;
-/// A reader that takes nothing for so long loses its stream: it keeps an old state of the database from going.
+/// A reader that stalls this long is disconnected, because its stream pins a database snapshot.
 const STALL: Duration = Duration::from_secs(60);
 
-/// An index as it is sent: an error at the end says that it is none.
+/// A streamed index. A final error means that it is incomplete.
 type Index = BoxStream<'static, Result<Bytes, String>>;
 
 impl Caller {
-    /// Keeps garbage from going for so many milliseconds. One that is renewed has to stand.
+    /// Suspends garbage collection for `ttl_ms`, or renews such a hold.
     ///
     /// # Errors
-    /// When the caller is no admin, or it does not stand.
+    /// When the caller is not an admin, or the hold to renew has ended.
     pub async fn hold(&self, hold_id: HoldId, ttl_ms: u64, renew: bool) -> ApiResult<()> {
         self.change_as_admin(|_| command::Hold { hold_id, ttl_ms, renew }.into()).await?;
         if !renew {
@@ -43,17 +43,17 @@ impl Caller {
     }
 
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn release(&self, hold_id: HoldId) -> ApiResult<()> {
         self.change_as_admin(|_| command::Release { hold_id }.into()).await?;
         tracing::info!(%hold_id, "a backup has ended");
         Ok(())
     }
 
-    /// The index as of now, as a stream. Service goes on meanwhile: RocksDB keeps the state of this moment for the reader.
+    /// Streams the current index from a RocksDB snapshot, without blocking other requests.
     ///
     /// # Errors
-    /// When the caller is no admin, there is no leader, or this node sends as many as it may.
+    /// When the caller is not an admin, there is no leader, or too many index streams are running.
     pub async fn backup_index(&self) -> ApiResult<Index> {
         self.admin().await?;
         let node = self.node();
@@ -85,12 +85,12 @@ impl Caller {
             };
             if let Err(error) = handle.read_whole(write).await {
                 tracing::warn!(%error, "an index transfer was incomplete");
-                // The connection is broken off: what came is no whole index.
+                // The error aborts the connection, so the client knows that the index is incomplete.
                 let _ = last.send_timeout(Err(error.to_string()), STALL).await;
             }
             drop(permit);
         });
-        // The head is awaited, so that a node without a leader answers with an error.
+        // Wait for the first chunk, so that a node without a leader responds with an error status.
         let first = match pieces.recv().await {
             Some(Ok(first)) => first,
             Some(Err(cause)) => return Err(ApiError::no_leader().because(cause)),
@@ -119,10 +119,11 @@ impl Caller {
         self.node().command(command::NoteBackup {}.into()).await
     }
 
-    /// Bytes of a blob, also of one that is garbage by now; no stream where the range is empty. The caller knows its digest.
+    /// Streams a range of a blob, even if it has become garbage; `None` for an empty range. The caller verifies the
+    /// digest.
     ///
     /// # Errors
-    /// When the caller is no admin, or no copy can be read.
+    /// When the caller is not an admin, or no copy can be read.
     pub async fn backup_blob(&self, blob_id: BlobId, range: Range<u64>) -> ApiResult<Option<Download>> {
         let node = self.node();
         let reading =

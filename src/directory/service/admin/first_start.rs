@@ -1,4 +1,4 @@
-//! What `ringmaster serve` does with its own node before an admin is there to do it.
+//! Operations that `ringmaster serve` performs on its own node before an admin account exists.
 
 use std::sync::atomic::Ordering;
 

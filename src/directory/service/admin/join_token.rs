@@ -1,25 +1,25 @@
-//! Tokens by which a file server joins: an admin makes one without the cluster secret being copied to where he sits.
+//! Issues join tokens, so that an admin can add a file server without having the cluster secret.
 
 use crate::error::{ApiError, ApiResult};
 use crate::service::caller::Caller;
 use ringmaster_domain::{ServerUuid, TokenId, WallTime};
 use ringmaster_protocol::join::{JoinToken, SignedToken};
 
-/// How long one holds where nobody says otherwise.
 const USUAL_TTL_MS: u64 = 60 * 60 * 1000;
 const LONGEST_TTL_MS: u64 = 30 * 24 * 3600 * 1000;
 
-/// Whoever has it can add one file server.
+/// A token whose holder can add one file server.
 pub struct MadeToken {
     pub token: SignedToken,
     pub expires_at: WallTime,
 }
 
 impl Caller {
-    /// A token that holds for so many milliseconds, or for an hour; for a server that has lost its key where it `replaces` it.
+    /// Creates a token that is valid for `ttl_ms`, by default an hour. With `replaces`, it readmits a server that has
+    /// lost its key.
     ///
     /// # Errors
-    /// When the caller is no admin, or that is too long.
+    /// When the caller is not an admin, or the lifetime is out of range.
     pub async fn make_join_token(&self, ttl_ms: Option<u64>, replaces: Option<ServerUuid>) -> ApiResult<MadeToken> {
         self.admin().await?;
         let node = self.node();

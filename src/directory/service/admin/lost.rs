@@ -23,7 +23,7 @@ impl Caller {
     }
 
     /// # Errors
-    /// When the caller is no admin, or the cursor is invalid.
+    /// When the caller is not an admin, or the cursor is invalid.
     pub async fn lost_files(&self, cursor: Option<String>) -> ApiResult<LostFiles> {
         let silent = self.silent_servers().await?;
         let page = self
@@ -45,7 +45,7 @@ impl Caller {
     }
 
     /// # Errors
-    /// When the caller is no admin, or the cursor is invalid.
+    /// When the caller is not an admin, or the cursor is invalid.
     pub async fn lost_extents(&self, cursor: Option<String>) -> ApiResult<LostExtents> {
         let (now, grace_ms) = (self.node().handle().cluster_time(), self.node().settings.patience.out_ms);
         let silent = self.silent_servers().await?;
@@ -73,7 +73,7 @@ impl Caller {
     /// Stores the bytes of a lost extent again. Does nothing if the extent is readable or deleted by now.
     ///
     /// # Errors
-    /// When the caller is no admin, the bytes are not the extent's, or no file server accepts them.
+    /// When the caller is not an admin, the bytes are not the extent's, or no file server accepts them.
     #[inline(never)]
     pub fn refill<'a>(
         &'a self,
@@ -103,7 +103,7 @@ impl Caller {
     }
 
     /// # Errors
-    /// When the caller is no admin, an upgrade is incomplete, or a file server with a copy may only be restarting.
+    /// When the caller is not an admin, an upgrade is incomplete, or a file server with a copy may only be restarting.
     pub async fn write_off(&self, extents: Vec<ExtentAt>) -> ApiResult<WrittenOff> {
         if self.read_as_admin(|store| query::schema(store)).await? < Some(Schema::THIRD) {
             return Err(ApiError::invalid(

@@ -1,5 +1,5 @@
-//! Who takes part in the directory, and who leads. The change is the leader's, and goes on when the request has ended: whoever
-//! sends it again is told how far it is.
+//! Changes of directory membership and leadership. The leader carries a change out even after the request has ended;
+//! repeating the request reports its progress.
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::App;
@@ -12,16 +12,16 @@ use ringmaster_protocol::admin::{MemberProgress, MemberStage, NodeCheck, Replica
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
-    /// Takes a directory node in. `url` is where users reach it, `peer` where the other nodes do.
+    /// Adds a directory node. `url` is its client URL, and `peer` the URL for other nodes.
     ///
     /// # Errors
-    /// When the caller is no admin, or it cannot be done now.
+    /// When the caller is not an admin, or the change is not possible now.
     pub async fn add_node(&self, node: u64, url: &str, peer: &str) -> ApiResult<MemberProgress> {
         self.admin().await?;
         add_node(self.node(), node, url, peer, |node, url, peer| MembershipChange::Add { node, url, peer }).await
     }
 
-    /// A directory node has moved.
+    /// Changes the addresses of a directory node.
     ///
     /// # Errors
     /// As for [`Self::add_node`].
@@ -31,7 +31,7 @@ impl Caller {
         self.change_nodes(MembershipChange::SetAddress { node, url, peer }).await
     }
 
-    /// Lets a directory node go for good; with `force` where no majority would be left without it.
+    /// Removes a directory node permanently. `force` is required if no quorum would remain without it.
     ///
     /// # Errors
     /// As for [`Self::add_node`].
@@ -40,7 +40,7 @@ impl Caller {
         self.change_nodes(MembershipChange::Remove { node, force }).await
     }
 
-    /// Has another node lead; the most caught-up one where none is named.
+    /// Transfers leadership to `to`, or by default to the most up-to-date node.
     ///
     /// # Errors
     /// As for [`Self::add_node`].
@@ -52,7 +52,7 @@ impl Caller {
     /// Starts a full check of the replicas, which replaces one in progress.
     ///
     /// # Errors
-    /// When the caller is no admin, or the cluster is still at schema 1.
+    /// When the caller is not an admin, or the cluster is still at schema 1.
     pub async fn start_replica_check(&self) -> ApiResult<ReplicaCheck> {
         self.admin().await?;
         let handle = self.node().handle();
@@ -68,7 +68,7 @@ impl Caller {
     /// The results of the most recent full check.
     ///
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn replica_check(&self) -> ApiResult<ReplicaCheck> {
         // A linearizable read, so this node has applied every check that was started before.
         self.admin().await?;
@@ -90,7 +90,7 @@ impl Caller {
 /// Adds a directory node by the membership change that `change` makes. The caller has checked the right to do so.
 ///
 /// # Errors
-/// When it cannot be done now.
+/// When the change is invalid or not possible now.
 pub(crate) async fn add_node(
     at: &App,
     node: u64,

@@ -10,7 +10,7 @@ impl Caller {
     /// The policy, and the reason why it cannot be met now, with what to do.
     ///
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn policy(&self) -> ApiResult<(Policy, Option<String>)> {
         let (policy, ring) = self.read_as_admin(|store| Ok((query::policy(store)?, query::ring(store)?))).await?;
         let node = self.node();
@@ -22,7 +22,7 @@ impl Caller {
     /// A cluster at schema 1 can only replace the whole policy, so there one of two concurrent changes may undo the other.
     ///
     /// # Errors
-    /// When the caller is no admin, or a value is out of range or needs a later schema.
+    /// When the caller is not an admin, or a value is out of range or needs a later schema.
     pub async fn set_policy(&self, values: PolicyAsked) -> ApiResult<()> {
         let (old, schema) = self.read_as_admin(|store| Ok((query::policy(store)?, query::schema(store)?))).await?;
         let admin = self.user().await?;

@@ -16,7 +16,7 @@ const REASONS: [(SafeModeReason, &str); 6] = [
 ];
 
 impl Caller {
-    /// Whether safe mode is on, and what waits to be deleted.
+    /// Whether safe mode is on, and the pending deletions.
     ///
     /// # Errors
     /// When the caller is not logged in.
@@ -49,7 +49,8 @@ impl Caller {
     /// Turns safe mode on or off.
     ///
     /// # Errors
-    /// When the caller is no admin, the request contradicts itself, or safe mode has a cause that it does not accept.
+    /// When the caller is not an admin, the request contradicts itself, or safe mode has a cause that it does not
+    /// accept.
     pub async fn set_safe_mode(&self, change: SafeModeChange) -> ApiResult<()> {
         match change {
             SafeModeChange { on: true, note, accept: None, .. } => {

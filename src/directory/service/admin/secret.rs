@@ -1,4 +1,4 @@
-//! An admin has the cluster secret changed. The leader does it (`rotation/steps.rs`).
+//! Starts and monitors a rotation of the cluster secret, which the leader carries out (`rotation/steps.rs`).
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::Node;
@@ -10,19 +10,20 @@ use ringmaster_protocol::api::SecretChange;
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
-    /// How far a change of the secret is.
+    /// The progress of the rotation.
     ///
     /// # Errors
-    /// When the caller is no admin.
+    /// When the caller is not an admin.
     pub async fn secret_change(&self) -> ApiResult<SecretChange> {
         let under_way = self.read_as_admin(|store| Ok(query::rotation(store)?.is_some())).await?;
         Ok(self.node().secret_change(under_way))
     }
 
-    /// Begins to change the secret, where that has not begun yet.
+    /// Starts a rotation, unless one is in progress.
     ///
     /// # Errors
-    /// When the caller is no admin, or a directory node does not answer or cannot write its file: then nothing has begun.
+    /// When the caller is not an admin, or a directory node does not respond or cannot write its secret file. Nothing
+    /// is changed then.
     pub async fn change_secret(&self) -> ApiResult<SecretChange> {
         if !self.secret_change().await?.under_way {
             let refused = |why: String| {

@@ -1,4 +1,4 @@
-//! What an admin has done with file servers.
+//! File server administration.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,16 +18,15 @@ use ringmaster_protocol::admin::{RingPlan, ScrubFailure, Scrubbing};
 use ringmaster_protocol::api::ServerInfo;
 use ringmaster_protocol::problem::Code;
 
-/// How long a file server may take to say that it has begun to scrub.
+/// How long a file server may take to acknowledge a scrub request.
 const SCRUB_PATIENCE: Duration = Duration::from_secs(5);
-/// File servers that are asked at once.
 const ASKED_AT_ONCE: usize = 32;
 
 impl Caller {
-    /// Has a file server emptied, or takes it back.
+    /// Starts or cancels the drain of a file server.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such server.
+    /// When the caller is not an admin, or there is no such server.
     pub async fn drain(&self, server_id: ServerId, cancel: bool) -> ApiResult<ServerInfo> {
         let drain = |_| match cancel {
             true => Command::Undrain(command::Undrain { server_id }),
@@ -38,10 +37,10 @@ impl Caller {
         self.server_shown(server_id).await
     }
 
-    /// Announces that a file server is restarted, and for how long its copies are waited for; `None` takes that back.
+    /// Announces a restart of a file server, for which repair waits up to `within`. `None` cancels the announcement.
     ///
     /// # Errors
-    /// When the caller is no admin, there is no such server, or it is for too long.
+    /// When the caller is not an admin, there is no such server, or `within` is too long.
     pub async fn await_return(&self, server_id: ServerId, within: Option<Duration>) -> ApiResult<ServerInfo> {
         let within_ms = within.map_or(0, |within| u64::try_from(within.as_millis()).unwrap_or(u64::MAX));
         self.change_as_admin(|_| command::AwaitReturn { server_id, within_ms }.into()).await?;
@@ -49,10 +48,11 @@ impl Caller {
         self.server_shown(server_id).await
     }
 
-    /// What would become unreadable without some file servers, and what would be made on the others: a part of it. Nothing is done.
+    /// One page of a dry run: the data that would become unreadable without the `absent` servers, and the copies to
+    /// create elsewhere.
     ///
     /// # Errors
-    /// When the caller is no admin, or there is no such server.
+    /// When the caller is not an admin, or there is no such server.
     pub async fn ring_plan(&self, away: BTreeSet<ServerId>, cursor: Option<String>) -> ApiResult<RingPlan> {
         let (node, servers) = (self.node(), away.clone());
         let looking = self.read_many_as_admin(move |store| {
@@ -83,7 +83,7 @@ impl Caller {
     /// Removes an empty file server from the cluster.
     ///
     /// # Errors
-    /// When the caller is no admin, or the server may still be needed: then with the reason.
+    /// When the caller is not an admin, or the server may still be needed. The error gives the reason.
     pub async fn remove_server(&self, server_id: ServerId) -> ApiResult<()> {
         let node = self.node();
         let reading = self
@@ -111,10 +111,10 @@ impl Caller {
         Ok(())
     }
 
-    /// Begins to level the servers out, or stops that.
+    /// Starts or stops a rebalance.
     ///
     /// # Errors
-    /// When the caller is no admin, or nothing can be levelled out.
+    /// When the caller is not an admin, or rebalancing is impossible.
     pub async fn rebalance(&self, stop: bool) -> ApiResult<()> {
         let refusals = self.node().servers.refusals();
         let hindrance = self.read_as_admin(move |store| plan::hindrance(store, &refusals)).await?;
@@ -131,10 +131,10 @@ impl Caller {
         Ok(())
     }
 
-    /// Has one file server, or all that are up, read and check everything that they hold.
+    /// Starts a scrub on one file server, or on all that are up.
     ///
     /// # Errors
-    /// When the caller is no admin, or that server is not up.
+    /// When the caller is not an admin, or that server is not up.
     pub async fn scrub(&self, wanted: Option<ServerId>) -> ApiResult<Scrubbing> {
         let (node, servers) = (self.node(), self.read_as_admin(|store| query::servers(store)).await?);
         if let Some(id) = wanted {

@@ -1,4 +1,4 @@
-//! On whose behalf changes are made.
+//! The identity on whose behalf changes are proposed.
 
 use std::sync::Arc;
 
@@ -6,15 +6,15 @@ use crate::hooks::Bug;
 use ringmaster_domain::terms::Operation;
 use ringmaster_domain::{AccessKey, ClientInfo, Command, Permit, Proposal, Sha256, UserId};
 
-/// A user, in person or by a program.
+/// A user, with the credentials that each proposal carries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Actor {
     pub(crate) user: UserId,
-    /// By which a program acts: the cluster judges each change within its bounds.
+    /// The access key, if any. `apply` restricts each change to its scope.
     pub(super) key: Option<AccessKey>,
-    /// The user's session, which the cluster judges again in the commit of each change. `None` for a program.
+    /// The user's session, which `apply` checks again for each change. `None` for an access key.
     pub(super) session: Option<Sha256>,
-    /// What an S3 request asks of its bucket, which each commit authorises again.
+    /// The actions that an S3 request needs on its bucket, which each commit authorises again.
     pub(super) permit: Option<Arc<Permit>>,
     /// The client of a request outside S3.
     pub(super) client: Option<Arc<ClientInfo>>,
@@ -29,7 +29,7 @@ impl Actor {
         Self { session: self.session.filter(|_| !Bug::SessionNotInCommit.is_injected()), ..self }
     }
 
-    /// A change that takes effect once: by its operation, or by itself where it has none.
+    /// Builds a proposal. Without an `operation`, the command must be idempotent.
     pub(crate) fn proposal(&self, operation: Option<Operation>, command: impl Into<Command>) -> Proposal {
         let permit = self.permit.as_deref().cloned().map(Box::new);
         let client = self.client.as_deref().cloned().map(Box::new);

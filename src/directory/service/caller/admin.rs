@@ -1,4 +1,4 @@
-//! What is an admin's alone.
+//! Reads and changes that require admin rights.
 
 use super::Caller;
 use crate::error::{ApiError, ApiResult};
@@ -6,10 +6,10 @@ use ringmaster_domain::{Command, Fault, Outcome, ReadStore, UserId};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
-    /// The admin who calls.
+    /// The id of the calling admin.
     ///
     /// # Errors
-    /// When it is none.
+    /// When the caller is not an admin.
     pub(crate) async fn admin(&self) -> ApiResult<UserId> {
         self.read_as_admin(|_| Ok(())).await?;
         self.user().await
@@ -24,7 +24,7 @@ impl Caller {
         read.await?.ok_or_else(no_admin)
     }
 
-    /// The same for what reads thousands of rows.
+    /// Like `read_as_admin`, for queries over thousands of rows.
     pub(crate) async fn read_many_as_admin<T: Send + 'static>(
         &self,
         ask: impl FnOnce(&dyn ReadStore) -> Result<T, Fault> + Clone + Send + Sync + 'static,
@@ -33,8 +33,7 @@ impl Caller {
         read.await?.ok_or_else(no_admin)
     }
 
-    /// A change of an admin, who may send it again, as this node may: by its name it takes effect once, so that a late
-    /// repetition undoes nothing that came after it.
+    /// Proposes an admin's change under an idempotency key, so that a late retry cannot undo a later change.
     pub(crate) async fn change_as_admin(&self, make: impl FnOnce(UserId) -> Command + Send) -> ApiResult<Outcome> {
         let admin = self.admin().await?;
         self.change_of(admin, make(admin)).await

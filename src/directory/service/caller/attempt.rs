@@ -23,7 +23,7 @@ impl SecretAttempt {
         Self(Arc::new(OnceLock::from(None)))
     }
 
-    /// [`Proof::check`] under the limit.
+    /// [`CallerCredential::check`] under the limit.
     pub(super) fn check(
         &self,
         node: &App,

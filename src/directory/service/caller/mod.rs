@@ -1,7 +1,7 @@
 //! The caller of a request, in any API: its credentials, its connection and its idempotency key.
 //!
-//! A door makes a [`Caller`] of each request, and everything that the service does it does for one. The proof is checked in
-//! the same consistent read as what is asked, so it costs no round of its own.
+//! Each API builds a [`Caller`] per request, and calls the service operations on it. Credentials are checked in the
+//! same linearizable read as the query, so authentication costs no extra round trip.
 
 mod actor;
 mod admin;
@@ -34,47 +34,47 @@ use ringmaster_listener::{Crowded, Lease, Who};
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
-/// How often it is noted that a session is in use: seldom enough to cost nothing.
+/// How often the last use of a session is recorded: rarely enough to cost almost nothing.
 const SESSION_TOUCHED_EVERY_MS: u64 = 60 * 60 * 1000;
-/// The same for an access key.
+/// How often the last use of an access key is recorded.
 const KEY_TOUCHED_EVERY_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// Who sent a request, not yet checked.
+/// The sender of a request, with credentials that are not yet verified.
 #[derive(Clone)]
 pub struct Caller {
     node: App,
     proof: Proof,
     by: Connection,
-    /// The client's own name for its change.
+    /// The idempotency key that the client sent, if any.
     change_name: Option<String>,
-    /// Tokens of locks that come with the request. They open what they are of, and are no condition.
+    /// The lock tokens sent with the request. They permit changes under their locks, and are not preconditions.
     shown: Vec<LockProof>,
     /// The request came through the S3 API.
     is_s3: bool,
     /// The request claims to be signed with an imported key.
     signs_with_imported: bool,
     attempt: SecretAttempt,
-    /// Who it is, once the proof was checked: a request of several steps is checked in its first.
+    /// Set by the first successful authentication, and reused by later steps of the request.
     known: Arc<OnceLock<Actor>>,
     /// Set once an S3 request has been authorised.
     permitted: Arc<OnceLock<Permitted>>,
 }
 
-/// What the listener knows of the connection that a request came by.
+/// The connection on which a request arrived.
 #[derive(Clone, Default)]
 pub struct Connection {
-    /// Its place, which is its user's once the proof is checked.
+    /// The connection's slot in the listener, which counts against the user after authentication.
     pub lease: Option<Lease>,
-    /// Where it comes from, for the audit.
+    /// The client's address, for the audit log.
     pub address: Option<IpAddr>,
-    /// Its request's place among those in hand, which is its user's likewise.
+    /// The request's load shedding slot, which counts against the user after authentication.
     pub in_hand: Arc<OnceLock<Claim>>,
-    /// What bucket policies can test. `None` for S3, whose permits carry more.
+    /// The client attributes that bucket policies can test. `None` for S3, whose permits carry more.
     pub client: Option<Arc<ClientInfo>>,
 }
 
 impl Connection {
-    /// The address as texts have it; empty where it is not known.
+    /// The address as text; empty if it is unknown.
     pub(crate) fn from(&self) -> String {
         self.address.map(|address| address.to_string()).unwrap_or_default()
     }
@@ -102,14 +102,14 @@ impl Caller {
         self.permitted.get().map_or(&self.known, |permitted| &permitted.actor)
     }
 
-    /// Shows the tokens of locks: what they are of is not in the way of the caller's changes. Once one of these locks has
-    /// ended, the caller can no longer write, create or move.
+    /// Adds lock tokens, so that their locks do not block the caller's changes. Once one of these locks has ended, the
+    /// caller can no longer write, create or move.
     pub fn showing(mut self, locks: impl IntoIterator<Item = LockProof>) -> Self {
         self.shown.extend(locks);
         self
     }
 
-    /// Says which place among the requests in hand this one has, where the door has found it after its caller.
+    /// Attaches the request's load shedding slot, for an API that acquires it after building the caller.
     pub fn has_in_hand(&self, in_hand: &InFlightRequest) {
         let _ = self.by.in_hand.set(in_hand.claim());
     }
@@ -118,7 +118,7 @@ impl Caller {
         &self.shown
     }
 
-    /// The node that is called.
+    /// The node that handles the request.
     pub const fn node(&self) -> &App {
         &self.node
     }
@@ -127,8 +127,7 @@ impl Caller {
         &self.by
     }
 
-    /// Has the cluster know that a session or a key is in use. Nobody waits for it, and where it fails the next request tries
-    /// again.
+    /// Records the use of a session or key in the background. After a failure, a later request tries again.
     fn touch(&self, who: &Known, now: Now) {
         let (in_use, is_due) = match &who.by {
             By::Login(session) => {
@@ -151,18 +150,18 @@ impl Caller {
         });
     }
 
-    /// Who it is.
+    /// The authenticated user.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn user(&self) -> ApiResult<UserId> {
         Ok(self.actor().await?.user)
     }
 
-    /// On whose behalf a change is made.
+    /// The actor on whose behalf changes are proposed.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub(crate) async fn actor(&self) -> ApiResult<Actor> {
         match self.known().get() {
             Some(actor) => Ok(actor.clone()),
@@ -170,23 +169,22 @@ impl Caller {
         }
     }
 
-    /// Whether a program asks, by an access key.
     pub const fn is_program(&self) -> bool {
         self.proof.key().is_some()
     }
 
-    /// The login behind it.
+    /// The caller's login session.
     ///
     /// # Errors
-    /// When the proof does not hold, or is that of a program.
+    /// When the credentials are invalid, or are an access key.
     pub async fn session(&self) -> ApiResult<Session> {
         self.read_in_person(|_, session| Ok(session.clone())).await
     }
 
-    /// The caller's access key; nothing where a person asks.
+    /// The caller's access key, if it uses one.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub(crate) async fn access_key(&self) -> ApiResult<Option<StandingKey>> {
         let key = |who: &Known| match &who.by {
             By::Login(_) | By::Anonymous => None,
@@ -195,10 +193,10 @@ impl Caller {
         self.read(move |_, who| Ok(key(who))).await
     }
 
-    /// Who it is by what this node has applied, whether or not there is a leader.
+    /// Authenticates against this node's applied state, which needs no leader.
     ///
     /// # Errors
-    /// When the proof does not hold here.
+    /// When the credentials are invalid in that state.
     pub async fn known_here(&self) -> ApiResult<UserId> {
         self.node.secrets.is_open()?;
         let (node, proof, now) = (self.node.clone(), self.proof.clone(), self.now());
@@ -210,11 +208,11 @@ impl Caller {
         Ok(who.user)
     }
 
-    /// Checks who it is before more of a body is read than a stranger may send. What this node has applied mostly knows; a
-    /// session that has just been opened at another node is asked for.
+    /// Authenticates the caller before more of the body is read than an unauthenticated client may send. Tries the
+    /// local state first, then a linearizable read, which finds a session just opened at another node.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn is_known(&self) -> ApiResult<()> {
         match self.known_here().await {
             Ok(_) => Ok(()),
@@ -231,7 +229,7 @@ fn place(by: &Connection, who: &Known) -> ApiResult<()> {
     if who.is_stranger() { Ok(()) } else { has_place(by, who.sender()) }
 }
 
-/// The connection is this user's from now on, and so is the request, if there are places for them.
+/// Counts the request and its connection against the user's limits, and fails if one is reached.
 fn has_place(by: &Connection, user: UserId) -> ApiResult<()> {
     by.in_hand.get().map_or(Ok(()), |claim| claim.is_of(user))?;
     by.lease.as_ref().map_or(Ok(()), |lease| lease.is_of(Who::User(user))).map_err(|crowded| match crowded {

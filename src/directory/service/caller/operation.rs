@@ -1,4 +1,4 @@
-//! The names under which changes take effect once.
+//! Idempotency keys, which make a retried change take effect once.
 
 use futures_util::future::BoxFuture;
 
@@ -11,10 +11,10 @@ use ringmaster_domain::{AccessKey, Asked, Command, Outcome, Sha256, UserId};
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::visit::LIFETIME_MS;
 
-/// The longest name that a client gives, in bytes; `domain` allows the two of the name space more.
+/// The longest key that a client may send. `domain` allows two more bytes for the namespace prefix.
 const LONGEST_KEY: usize = 250;
-/// For how long the outcome is remembered under a name that the node made. Its own retries are over in seconds, or minutes
-/// where copies have to be made anew, and nobody else knows the name.
+/// How long the outcome is retained under a node-generated key. Only the node retries with it, within seconds, or
+/// minutes if copies must be rewritten.
 const KEPT_MS: u64 = 10 * 60 * 1000;
 
 /// The namespaces of a client's idempotency keys. The beginnings of uploads have their own, because a client may send one key
@@ -27,30 +27,29 @@ pub(crate) enum KeySpace {
 }
 
 impl Caller {
-    /// The client names the change itself, so that it may send it again. What it names is one change: the next one of the same
-    /// request needs a name of its own.
+    /// Sets the client's idempotency key. A key identifies one change, so a further change in the same request needs
+    /// another.
     ///
     /// # Errors
-    /// When that is no name.
+    /// When the key is empty or too long.
     pub fn under(mut self, key: Option<String>) -> ApiResult<Self> {
         check_key(key.as_deref())?;
         self.change_name = key;
         Ok(self)
     }
 
-    /// The client's name for its change.
     pub(crate) fn change_name(&self) -> Option<&str> {
         self.change_name.as_deref()
     }
 
-    /// The name of the next change: a fresh one where the client gave none, so that the node's own retry after a change of
-    /// leader is safe.
+    /// The key of the next change. If the client sent none, it is generated, so that the node can retry safely after a
+    /// leader change.
     pub(crate) fn name(&self) -> OperationName {
         self.name_in(KeySpace::Changes)
     }
 
     fn name_in(&self, space: KeySpace) -> OperationName {
-        // A client's names and the node's own have different prefixes, so that neither can take the other's.
+        // Client keys and generated keys have different prefixes, so they cannot collide.
         let prefix = match space {
             KeySpace::Changes => 'c',
             KeySpace::Uploads => 'u',
@@ -66,12 +65,12 @@ impl Caller {
         OperationName { shown: self.shown.clone(), keeps_parents: !self.is_s3, ..name }
     }
 
-    /// A name of the node's own, for a further change of a request whose idempotency key names an earlier one.
+    /// A generated key, for a further change in a request whose idempotency key is already used.
     pub(crate) fn fresh_name(&self) -> OperationName {
         self.with_terms(OperationName::fresh(&self.node, &self.by))
     }
 
-    /// Makes the change that `make` gives for the caller, once.
+    /// Proposes the command that `make` builds for the caller, under an idempotency key.
     pub(crate) fn change<'a>(
         &'a self,
         make: impl FnOnce(UserId) -> Command + Send + 'a,
@@ -95,7 +94,7 @@ impl Caller {
         })
     }
 
-    /// The same for a user who was asked for already.
+    /// Like `change`, when the caller's user id is already known.
     pub(crate) async fn change_of(&self, user: UserId, command: Command) -> ApiResult<Outcome> {
         let operation = self.name().operation(&self.node, user, &Asked::change(command.clone()));
         self.propose(operation, command).await
@@ -112,13 +111,13 @@ impl Caller {
         self.node.propose(self.actor().await?.proposal(Some(operation), command)).await
     }
 
-    /// As [`Self::change`], for what answers with an entry.
+    /// As [`Self::change`], for a command whose outcome is an entry.
     pub(crate) async fn change_entry(&self, make: impl FnOnce(UserId) -> Command + Send) -> ApiResult<Stat> {
         entry(self.change(make).await?)
     }
 }
 
-/// The entry that a change was answered with.
+/// Extracts the entry from an outcome.
 pub(crate) fn entry(outcome: Outcome) -> ApiResult<Stat> {
     match outcome {
         Outcome::Stat(stat) => Ok(*stat),
@@ -127,7 +126,7 @@ pub(crate) fn entry(outcome: Outcome) -> ApiResult<Stat> {
 }
 
 /// # Errors
-/// When that is no name for a change.
+/// When the key is empty or too long.
 pub(crate) fn check_key(key: Option<&str>) -> ApiResult<()> {
     if key.is_some_and(|key| !(1..=LONGEST_KEY).contains(&key.len())) {
         return Err(ApiError::invalid("the Idempotency-Key must have 1 to 250 characters: use a UUID"));
@@ -135,11 +134,11 @@ pub(crate) fn check_key(key: Option<&str>) -> ApiResult<()> {
     Ok(())
 }
 
-/// The name of an operation, for each attempt at it.
+/// The idempotency key and request options that all attempts of an operation share.
 #[derive(Clone, Debug)]
 pub(crate) struct OperationName {
     pub(crate) id: String,
-    /// Nobody but this node ever comes back with it.
+    /// Whether this node generated the key, so that no client can retry with it.
     is_own: bool,
     from: String,
     shown: Vec<LockProof>,
@@ -147,8 +146,8 @@ pub(crate) struct OperationName {
 }
 
 impl OperationName {
-    /// That of a signup. Nobody is logged in for it, so a key belongs to the username: two strangers who happen to choose the
-    /// same key do not stand in each other's way.
+    /// The key of a signup. There is no user yet, so it is scoped to the username, which keeps equal keys of unrelated
+    /// clients apart.
     pub(crate) fn of_signup(node: &Node, key: Option<&str>, username: &str, by: &Connection) -> Self {
         match key {
             Some(key) => {
@@ -159,8 +158,8 @@ impl OperationName {
         }
     }
 
-    /// That of somebody who follows a link. The same visitor's next one within the hour is the same operation; a later one is
-    /// another, as the pass has ended by then.
+    /// The key of a visit to a link. Visits by one visitor within the same hour, the lifetime of a pass, are one
+    /// operation.
     pub(crate) fn of_visit(node: &Node, link: AccessKey, visitor: Option<&str>, by: &Connection) -> Self {
         let Some(visitor) = visitor else { return Self::fresh(node, by) };
         let hour = (node.clock.agreed_ms() / LIFETIME_MS).to_be_bytes();
@@ -168,7 +167,7 @@ impl OperationName {
         Self::of_client(format!("v:{}", hex::encode(mac)), by)
     }
 
-    /// One that nobody else knows.
+    /// A random key that only this node knows.
     fn fresh(node: &Node, by: &Connection) -> Self {
         let id = format!("n:{:032x}", node.clock.random_u128());
         Self { is_own: true, ..Self::of_client(id, by) }
@@ -178,13 +177,13 @@ impl OperationName {
         Self { id, is_own: false, from: by.from(), shown: Vec::new(), keeps_parents: false }
     }
 
-    /// What each attempt at the change says. A name of the node's own begins to run out here: so this is made once for all
-    /// attempts, and after the bytes have come.
+    /// Builds the operation that each attempt proposes. A generated key's lifetime starts here, so call this once,
+    /// after the body has arrived.
     pub(crate) fn operation(&self, node: &Node, user: UserId, asked: &Asked) -> Operation {
-        // A write may first wait for the verdict on a file server that went away.
+        // A write may first wait for a failed file server to be declared down.
         let verdict_ms = u64::try_from(node.settings.dead_after.as_millis()).unwrap_or(u64::MAX);
         let kept_ms = KEPT_MS.saturating_add(verdict_ms);
-        // Who does not know the time has it remembered as a client's.
+        // Without an estimate of cluster time, the record is retained as long as for a client's key.
         let now = if self.is_own { node.handle().estimated_time() } else { None };
         Operation {
             user,
@@ -198,8 +197,7 @@ impl OperationName {
     }
 }
 
-/// A keyed digest of what a request asks for. Keyed, since it covers passwords too. It is stored: what it is made of must
-/// not change.
+/// A digest of a request, keyed because requests can contain passwords. It is stored, so its inputs must never change.
 pub(crate) fn fingerprint(secret: &ClusterSecret, asked: &Asked) -> Sha256 {
     Sha256(secret.mac("request", &[&asked.bytes()]))
 }
@@ -209,7 +207,7 @@ mod tests {
     use super::*;
     use ringmaster_domain::{ServerId, command};
 
-    /// It is compared with what another version of this program has stored.
+    /// Fingerprints are compared with those that other releases have stored.
     #[test]
     fn a_fingerprint_never_changes() {
         let secret = ClusterSecret::parse(&"5".repeat(64)).expect("a valid secret");

@@ -74,7 +74,7 @@ impl Caller {
     /// Makes this caller and its clones act under a permit from now on.
     ///
     /// # Errors
-    /// When it has one already.
+    /// When the caller already has a permit.
     pub fn adopt(&self, permit: Arc<Permit>) -> ApiResult<()> {
         // The first schema has no permits in its log, and no bucket settings that would need one.
         if self.node.handle().schema() < Schema::SECOND && !permit.is_delegated {

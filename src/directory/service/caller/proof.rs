@@ -1,4 +1,4 @@
-//! By what a request says whose it is, and what the state says of that.
+//! The credentials of a request, and their verification against the state.
 
 use std::sync::Arc;
 
@@ -14,22 +14,22 @@ use ringmaster_protocol::sealed::unseal;
 use ringmaster_protocol::secret::ClusterSecret;
 use ringmaster_protocol::ticket::CLOCK_TOLERANCE_MS;
 
-/// By what a request says whose it is.
+/// The credential that a request presents.
 #[derive(Clone, Debug)]
 pub enum Proof {
     /// SHA-256 of a login token.
     Token(Sha256),
-    /// Another node has checked the login, and vouches for it with a ticket, whose signature was looked at.
+    /// A ticket from a node that has checked the session. Its signature is already verified.
     Ticket { user: UserId, session: [u8; 16] },
-    /// A program has the secret key, or has signed with it.
+    /// An access key, whose secret was sent or used to sign the request.
     Key(AccessKey, SecretKey),
-    /// Somebody follows a link, which has both halves of a key in it.
+    /// A public link, whose URL contains the id and the secret of an access key.
     Link(AccessKey, SecretKey),
     /// An unsigned S3 request.
     Anonymous,
 }
 
-/// The secret of an access key. It is in no log.
+/// The secret of an access key. `Debug` hides it from logs.
 #[derive(Clone)]
 pub struct SecretKey(pub Arc<str>);
 
@@ -39,12 +39,12 @@ impl std::fmt::Debug for SecretKey {
     }
 }
 
-/// Who it is, once the proof was checked.
+/// The identity that results from a verified credential.
 #[derive(Clone, Debug)]
 pub(crate) struct Known {
-    /// As whom the request runs: the bucket's owner if it is delegated.
+    /// The user as whom the request runs: the bucket's owner for a delegated request.
     pub(crate) user: UserId,
-    /// Never where a program asks.
+    /// Always false for an access key.
     pub(crate) admin: bool,
     pub(super) by: By,
     /// The permit of an S3 request, and the scope that results from it.
@@ -97,12 +97,12 @@ impl Known {
         Ok(scope.map(|scope| Self { user: scope.user, permitted: Some((permit, scope)), ..self }))
     }
 
-    /// Whether it is a key that opens nothing but its link.
+    /// Whether this is a key with link terms, which is valid only as a link.
     const fn is_bare_link(&self) -> bool {
         matches!(&self.by, By::Program(StandingKey { terms: Some(_), .. }))
     }
 
-    /// Within what bounds its requests are.
+    /// The scope that restricts the request; `None` for a login session.
     pub(crate) const fn scope(&self) -> Option<Scope> {
         match (&self.permitted, &self.by) {
             (Some((_, scope)), _) => Some(*scope),
@@ -113,8 +113,8 @@ impl Known {
     }
 }
 
-/// The times that a proof is checked against. The wall time may be a few minutes off, because the clocks of a minority may
-/// have been all that the nodes could ask.
+/// The times against which a credential is checked. The wall time may be a few minutes off, if only a minority of the
+/// nodes' clocks could be polled.
 #[derive(Clone, Copy)]
 pub(super) struct Now {
     pub(super) cluster: ClusterTime,
@@ -122,20 +122,19 @@ pub(super) struct Now {
 }
 
 impl Now {
-    /// A deadline is checked against cluster time and against the wall time that the nodes agree on, so that neither a
-    /// stopped cluster nor a set-back clock keeps an old proof alive.
+    /// Checks a deadline against the agreed wall time. Callers also check cluster time, so neither a stopped cluster
+    /// nor a clock set back keeps an expired credential valid.
     const fn is_before(self, end: WallTime) -> bool {
         self.wall_ms < end.0.saturating_add(CLOCK_TOLERANCE_MS)
     }
 }
 
 impl Proof {
-    /// A login token as its user has it.
+    /// The credential for a plaintext login token.
     pub fn token(text: &str) -> Self {
         Self::Token(sha256(text))
     }
 
-    /// The access key by which a program asks.
     pub(super) const fn key(&self) -> Option<AccessKey> {
         match self {
             Self::Key(key, _) | Self::Link(key, _) => Some(*key),
@@ -143,7 +142,8 @@ impl Proof {
         }
     }
 
-    /// Who has shown it, if it holds. `on_imported` learns of each comparison with an imported secret, and whether it failed.
+    /// Verifies the credential; `None` if it is invalid. `on_imported` is called for each comparison with an imported
+    /// secret, with true if it failed.
     pub(super) fn check(
         &self,
         store: &dyn ReadStore,
@@ -167,7 +167,7 @@ impl Proof {
                 if is_imported {
                     on_imported(*key, known.is_none());
                 }
-                // What a link asks for is asked at its own door alone.
+                // Only the link API enforces a link's terms, so such a key is invalid elsewhere.
                 return Ok(known.filter(|known| !known.is_bare_link()));
             }
         };

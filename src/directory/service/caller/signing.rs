@@ -1,4 +1,4 @@
-//! Programs that do not send their secret key but sign with it.
+//! Callers that sign requests with their secret key instead of sending it.
 
 use std::sync::Arc;
 
@@ -13,8 +13,8 @@ use ringmaster_domain::{ReadStore, query};
 use ringmaster_protocol::sealed::unseal;
 
 impl Caller {
-    /// Who signs with an access key, and the secret key that the signature has to be made with: nothing is proven before it was
-    /// compared. Whether the key still holds is asked again with each thing that the caller asks.
+    /// The caller for an access key, and the secret with which the API must verify the signature before using that
+    /// caller. Each later operation checks that the key is still valid.
     ///
     /// # Errors
     /// When there is no such key.

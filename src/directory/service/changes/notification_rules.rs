@@ -14,14 +14,14 @@ impl Caller {
     }
 
     /// # Errors
-    /// When it is not a bucket of the caller.
+    /// When the caller does not own the bucket.
     pub async fn notification_rules(&self, bucket: FileRef) -> ApiResult<Vec<NotificationRule>> {
         Ok(self.read(move |store, who| query::notification_rules(store, who.user, &bucket)).await??)
     }
 
     /// # Errors
-    /// When it is not a bucket of the caller, the access key lacks the right `manage`, an event is not supported, or a
-    /// target is not available to the bucket's owner.
+    /// When the caller does not own the bucket, the access key lacks the right `manage`, an event is not supported, or
+    /// a target is not available to the bucket's owner.
     pub async fn set_notification_rules(&self, bucket: FileRef, rules: Vec<NotificationRule>) -> ApiResult<()> {
         let owner = self.bucket(bucket.clone()).await?.owner;
         for rule in &rules {

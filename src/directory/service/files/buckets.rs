@@ -43,7 +43,7 @@ impl Caller {
         Ok(self.read(move |store, who| query::bucket(store, who.user, &bucket)).await??)
     }
 
-    /// Those of these entries that are public through their own ACL. Nothing is read unless one has a public ACL.
+    /// The entries in `stats` that are public through their own ACL. Nothing is read unless one has a public ACL.
     ///
     /// # Errors
     /// When the caller is not authenticated.
@@ -56,13 +56,13 @@ impl Caller {
     }
 
     /// # Errors
-    /// When it is not a bucket of the caller.
+    /// When the caller does not own the bucket.
     pub async fn bucket_settings(&self, bucket: FileRef) -> ApiResult<BucketSettings> {
         Ok(self.read(move |store, who| query::bucket_settings(store, who.user, &bucket)).await??)
     }
 
     /// # Errors
-    /// When it is not a bucket of the caller, the access key lacks the right `manage`, or the setting is invalid.
+    /// When the caller does not own the bucket, the access key lacks the right `manage`, or the setting is invalid.
     pub async fn set_bucket(&self, bucket: FileRef, change: BucketChange) -> ApiResult<()> {
         if let BucketChange::ObjectLock(ObjectLockSettings { default: Some(default) }) = &change {
             self.check_lock_period(default.period_ms())?;

@@ -1,4 +1,4 @@
-//! What a file says of itself beside its bytes.
+//! The metadata that is stored with a file's content.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use crate::transfer::store_file::Verify;
 use ringmaster_domain::WallTime;
 use ringmaster_domain::attributes::Attributes;
 
-/// Asked when the last byte of a body has come: digests are known then.
+/// Called after the last byte of the body, when its digests are known.
 pub(crate) type Said = Arc<dyn Fn() -> Attributes + Send + Sync>;
 
-/// A media type, and attributes where a door knows any.
+/// A media type, and any attributes that the API supplies.
 #[derive(Clone, Default)]
 pub struct Described {
     pub(super) media_type: String,
@@ -28,7 +28,7 @@ impl Described {
         Self { verify: Some(verify), ..self }
     }
 
-    /// Where nothing is known but when the file was changed where it comes from.
+    /// Metadata whose only attribute is the source file's modification time.
     pub fn changed_at(media_type: String, mtime: Option<WallTime>) -> Self {
         Self::new(media_type, Arc::new(move || Attributes { mtime, ..Attributes::default() }))
     }

@@ -21,7 +21,7 @@ pub struct NewInode {
     pub kind: InodeKind,
     pub rdev: u32,
     pub set: PosixChange,
-    /// Of a symbolic link.
+    /// The target of a symbolic link.
     pub target: Option<String>,
     pub content_type: String,
     pub writer: u64,

@@ -1,4 +1,4 @@
-//! The example of a next schema (`domain::command::Label`).
+//! An example of a feature that needs the next schema (`domain::command::Label`).
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
@@ -7,7 +7,7 @@ use ringmaster_domain::{command, query};
 
 impl Caller {
     /// # Errors
-    /// When it is not there, or not to be seen.
+    /// When the entry does not exist or is not visible.
     pub async fn label(&self, file: FileRef) -> ApiResult<Option<String>> {
         Ok(self.read(move |store, who| query::label(store, who.user, &file)).await??)
     }
@@ -18,7 +18,7 @@ impl Caller {
         self.change(|user| command::Label { user, file, text }.into()).await.map(drop)
     }
 
-    /// Makes a directory with a label: the example of a field that came later.
+    /// Creates a directory with a label, as an example of a field added to an existing command.
     ///
     /// # Errors
     /// As for [`Self::mkdir`].

@@ -1,4 +1,4 @@
-//! What lifecycle rules will remove. Rules are changed like other bucket settings.
+//! Previews the effect of lifecycle rules. Rules are changed like other bucket settings.
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
@@ -11,7 +11,7 @@ impl Caller {
     /// A page of what the bucket's rules, or the given `rules` instead, would remove now.
     ///
     /// # Errors
-    /// When it is not a bucket of the caller, or the rules or the cursor are invalid.
+    /// When the caller does not own the bucket, or the rules or the cursor are invalid.
     pub async fn lifecycle_dry_run(
         &self,
         bucket: FileRef,
@@ -34,7 +34,7 @@ impl Caller {
         Ok(self.node().handle().read_local(move |store| query::bucket_lifecycle(store, bucket)).await?)
     }
 
-    /// When such an object last got another key through a move, as this node has applied it. No permission is checked.
+    /// When a move last changed an object's key, according to this node's applied state. No permission is checked.
     ///
     /// # Errors
     /// When the node cannot read its state.

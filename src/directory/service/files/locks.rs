@@ -1,8 +1,8 @@
 //! Locks on files and directories.
 //!
-//! The mac of a lock's token is derived from the cluster secret, the user and a seed, which is stored beside the mac's hash:
-//! any node can tell a token again, while nobody who reads the store can make one. The seed is derived from the operation's
-//! name, so that a repeated `lock` is answered with the same token.
+//! A token's MAC derives from the data key, the user and a seed that is stored beside the MAC's hash. Any node can
+//! recompute the token, but a reader of the store cannot. The seed derives from the operation id, so a retried `lock`
+//! returns the same token.
 
 use std::fmt;
 
@@ -20,10 +20,9 @@ use ringmaster_platform::hashing::sha256;
 
 /// The most locks of one user that are listed.
 const MOST_LOCKS: usize = 10_000;
-/// How long a lock holds where its holder does not say, in milliseconds.
 const DEFAULT_TTL_MS: u64 = 60_000;
 
-/// What opens a lock. Users see it as `fence.mac`.
+/// Proves ownership of a lock. Its text form is `fence.mac`.
 #[derive(Clone, Copy)]
 pub struct LockToken {
     fence: Fence,
@@ -37,13 +36,13 @@ impl fmt::Display for LockToken {
 }
 
 impl LockToken {
-    /// That of a lock that stands. It is worth nothing to anybody but the lock's holder.
+    /// The token of an existing lock. Only the lock's holder can use it.
     pub fn of(caller: &Caller, lock: &LockStat) -> Self {
         Self { fence: lock.fence, mac: mac(caller, lock.owner_id, lock.seed) }
     }
 
-    /// What a change needs of a token that reads `fence.mac`. A token of another shape opens nothing: it becomes a proof that
-    /// no lock matches, so that it is ignored where the file is not locked, and refused where it is.
+    /// Parses a `fence.mac` token. A malformed token yields a proof that matches no lock, so it is ignored for an
+    /// unlocked file and rejected for a locked one.
     pub fn proof_of(text: &str) -> LockProof {
         let parsed =
             text.split_once('.').and_then(|(fence, mac)| Some((fence.parse::<u64>().ok()?, hex::decode(mac).ok()?)));
@@ -54,7 +53,7 @@ impl LockToken {
     }
 }
 
-/// What is stored of a token: nobody who reads the store can unlock with it.
+/// Only this hash is stored, so a reader of the store cannot unlock.
 fn hash_of(mac: &[u8]) -> Sha256 {
     sha256(mac)
 }
@@ -63,21 +62,21 @@ fn mac(caller: &Caller, user: UserId, seed: LockSeed) -> [u8; 32] {
     caller.node().data_key().mac("lock", &[&user.0.to_be_bytes(), &seed.0.to_be_bytes()])
 }
 
-/// A lock that holds.
+/// A lock that was just acquired or renewed.
 #[derive(Clone, Copy, Debug)]
 pub struct Held {
     pub fence: Fence,
     pub expires_at: WallTime,
 }
 
-/// How somebody wants to lock something.
+/// The parameters of a requested lock.
 #[derive(Clone, Debug)]
 pub struct Locking {
-    /// For how many milliseconds; a minute where nothing is said.
+    /// The lock's lifetime; one minute by default.
     pub ttl_ms: Option<u64>,
-    /// Of a directory.
+    /// Applies only to a directory.
     pub depth: Depth,
-    /// What the holder says of itself, for others to see.
+    /// The holder's description, visible to other users.
     pub note: String,
     /// Other shared locks may cover the same entry.
     pub shared: bool,
@@ -109,10 +108,10 @@ impl Caller {
     /// Locks a file, or a directory.
     ///
     /// # Errors
-    /// When it is locked, or the caller may not change it.
+    /// When the entry is already locked, or the caller may not change it.
     pub async fn lock(&self, file: FileRef, locking: Locking) -> ApiResult<(LockToken, Held)> {
         locking.check(self)?;
-        // Whether the login stands is judged with the change.
+        // The commit checks the session again.
         let (actor, _) = self.look(|_, _| Ok(Ok(()))).await?;
         let (node, name, user) = (self.node(), self.name(), actor.user);
         let seed = node.data_key().mac("lock seed", &[&user.0.to_be_bytes(), name.id.as_bytes()]);
@@ -123,10 +122,10 @@ impl Caller {
         Ok((LockToken { fence: held.fence, mac: mac(self, user, seed) }, held))
     }
 
-    /// Makes an empty file that is locked from the beginning.
+    /// Creates an empty file and locks it atomically.
     ///
     /// # Errors
-    /// When something is there, or the caller may not.
+    /// When the path exists, or the caller lacks permission.
     pub async fn lock_new(&self, at: PathRef, locking: Locking) -> ApiResult<LockToken> {
         locking.check(self)?;
         let user = self.user().await?;
@@ -140,15 +139,15 @@ impl Caller {
         Ok(LockToken { fence: lock.fence, mac: mac(self, user, seed) })
     }
 
-    /// What holds at a path, whether or not something is there.
+    /// The ETag of the file at a path, if there is one, and the locks that apply there.
     ///
     /// # Errors
-    /// When the caller must not know.
+    /// When the path is not visible to the caller.
     pub async fn standing(&self, at: PathRef) -> ApiResult<Standing> {
         Ok(self.read(move |store, who| query::standing(store, who.user, &at)).await??)
     }
 
-    /// Those of `tokens` whose locks the caller still holds.
+    /// The subset of `tokens` whose locks the caller still holds.
     ///
     /// # Errors
     /// When there are too many tokens.
@@ -156,25 +155,25 @@ impl Caller {
         Ok(self.read(move |store, who| query::held_tokens(store, who.user, &tokens)).await??)
     }
 
-    /// Has a lock hold for so many milliseconds from now on, or for a minute.
+    /// Extends a lock to `ttl_ms` from now, by default one minute.
     ///
     /// # Errors
-    /// When it holds no more.
+    /// When the lock has ended.
     pub async fn renew(&self, lock: LockProof, ttl_ms: Option<u64>) -> ApiResult<Held> {
         let ttl_ms = ttl_ms.unwrap_or(DEFAULT_TTL_MS);
         held(&self.change(|user| command::Renew { user, lock, ttl_ms }.into()).await?)
     }
 
     /// # Errors
-    /// When it holds no more.
+    /// When the lock has ended.
     pub async fn unlock(&self, lock: LockProof) -> ApiResult<()> {
         self.change(|user| command::Unlock { user, lock }.into()).await.map(drop)
     }
 
-    /// Ends the lock of somebody else on a file of the caller's.
+    /// Removes another user's lock on a file that the caller owns.
     ///
     /// # Errors
-    /// When it is not the caller's, or not locked.
+    /// When the caller does not own the file, or it is not locked.
     pub async fn break_lock(&self, file: FileRef) -> ApiResult<()> {
         self.change(|user| command::BreakLock { user, file }.into()).await.map(drop)
     }
@@ -182,10 +181,10 @@ impl Caller {
     /// The locks that the caller holds.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn locks(&self) -> ApiResult<Vec<HeldLock>> {
         let (mut held, mut cursor) = (Vec::new(), None::<String>);
-        // Page by page, each a query of its own: the paths of all of them are many reads.
+        // Use one query per page, because resolving the paths takes many reads.
         loop {
             let from = cursor.take();
             let page = self.read_many(move |store, who| query::locks(store, who.user, from.as_deref(), MOST_LOCKS));
@@ -217,7 +216,7 @@ mod tests {
         assert_eq!(right, LockProof { fence: Fence(7), mac_hash: hash_of(&[9; 32]) });
         ringmaster_testkit::fuzz::try_text(&[token.to_string()], |text| {
             let is_right = LockToken::proof_of(text) == right;
-            // A person may write large letters.
+            // Hex digits may be upper case.
             assert!(!is_right || text.trim_start_matches(['+', '0']).eq_ignore_ascii_case(&token.to_string()));
         });
     }

@@ -1,4 +1,4 @@
-//! Looking at entries.
+//! Reads the metadata of entries, and lists them.
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
@@ -6,12 +6,12 @@ use ringmaster_domain::query::{self, ExtentPage, ObjectPage, Page, UsageStat, Wa
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::terms::{FileRef, PathRef};
 
-/// Which page of a list is asked for.
+/// Selects one page of a listing.
 #[derive(Clone, Debug)]
 pub struct Paging {
-    /// Where it begins, as the page before has told.
+    /// The cursor returned with the previous page.
     pub cursor: Option<String>,
-    /// How many rows it has at most. It may have fewer and still have a next one: what one page reads is bounded.
+    /// The maximum number of rows. A shorter page need not be the last, because the reads per page are bounded.
     pub limit: usize,
 }
 
@@ -19,7 +19,7 @@ impl Caller {
     /// One entry.
     ///
     /// # Errors
-    /// When it is not there, or not to be seen.
+    /// When the entry does not exist or is not visible.
     pub async fn stat(&self, file: FileRef) -> ApiResult<Stat> {
         Ok(self.read(move |store, who| query::stat(store, who.user, &file)).await??)
     }
@@ -33,7 +33,7 @@ impl Caller {
         Ok(list.await??)
     }
 
-    /// The files below a directory by their keys, in the order of these.
+    /// The files below a directory, in the order of their S3 keys.
     ///
     /// # Errors
     /// As for [`Self::list`].
@@ -41,17 +41,17 @@ impl Caller {
         Ok(self.read_many(move |store, who| query::objects(store, who.user, &directory, &wanted)).await??)
     }
 
-    /// Everything that the caller can reach, own and shared, whose path begins so.
+    /// All own and shared entries whose paths start with `prefix`.
     ///
     /// # Errors
-    /// When the cursor is none.
+    /// When the cursor is invalid.
     pub async fn all(&self, prefix: Option<String>, Paging { cursor, limit }: Paging) -> ApiResult<Page> {
         let all =
             self.read_many(move |store, who| query::all(store, who.user, prefix.as_deref(), cursor.as_deref(), limit));
         Ok(all.await??)
     }
 
-    /// Where the bytes of a file are, extent by extent.
+    /// A file's extents and the locations of their copies.
     ///
     /// # Errors
     /// As for [`Self::stat`], and for a directory.
@@ -61,10 +61,10 @@ impl Caller {
         Ok(extents.await??)
     }
 
-    /// How much the caller has, and may have.
+    /// The caller's storage usage and quota.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn usage(&self) -> ApiResult<UsageStat> {
         self.read(|store, who| query::usage(store, who.user)).await
     }

@@ -1,22 +1,22 @@
 //! File operations for all APIs. Read this first when you write an API.
 //!
-//! A door speaks one protocol and has no rule of its own: it parses a request, makes a [`Caller`](super::caller::Caller) of who
-//! sent it, calls one method of that, and puts the answer into the protocol's words.
+//! An API implements one protocol and has no business rules: it parses a request, builds a
+//! [`Caller`](super::caller::Caller), calls one of its methods, and encodes the result.
 //!
 //! ```text
-//! let caller = Caller::new(node, Proof::Token(hash), connection).under(idempotency_key)?;
+//! let caller = Caller::new(node, CallerCredential::Token(hash), connection).with_idempotency_key(key)?;
 //! let file = FileRef::Path(path_ref("/photos/cat.jpg", None)?);
 //! let stat = caller.stat(file.clone()).await?;
 //! let (head, bytes) = caller.open(file, None, |stat, content| Ok((head(stat, content), 0..content.size))).await?;
 //! ```
 //!
-//! - Each call is one consistent read or one commit, which also checks the rights. Do not look first to decide whether to
-//!   change: give the change its precondition, and it is refused in the commit.
-//! - Each change takes effect once, under the client's name for it or one of its own. A request that makes several changes
-//!   names none of them, or each by itself (`caller.clone().under(…)`).
-//! - An error has a code, a sentence for the user and a cause for the log; the door chooses how its protocol says the code.
-//! - A body that is refused may still be coming: read on or close, as the protocol has it. `admit` refuses before a byte is
-//!   asked for.
+//! - Each call is one linearizable read or one commit, which also checks permissions. Do not read first to decide
+//!   whether to change: pass a precondition, which the commit checks.
+//! - Each change takes effect once, under the client's idempotency key or a generated one. A request with several
+//!   changes sets no key, or one for each (`caller.clone().with_idempotency_key(…)`).
+//! - An error has a code, a message for the user and a cause for the log. The API maps the code to its protocol.
+//! - The body of a rejected request may still be arriving: drain it or close the connection, as the protocol requires.
+//!   `admit` rejects before any byte is read.
 
 mod buckets;
 mod described;

@@ -1,4 +1,4 @@
-//! How a request names what it is about.
+//! Parses and validates the paths and usernames in requests.
 
 use crate::error::{ApiError, ApiResult};
 use ringmaster_domain::FilePath;
@@ -11,16 +11,16 @@ const LONGEST_NAME: usize = 64;
 /// A path in the tree of `owner`, or of the caller where no owner is named.
 ///
 /// # Errors
-/// When no tree can have it.
+/// When the path is invalid, or the owner's name is too long.
 pub fn path_ref(path: &str, owner: Option<&str>) -> ApiResult<PathRef> {
     owner.map_or(Ok(()), known_length)?;
     Ok(PathRef { owner: owner.map(str::to_owned), path: FilePath::parse(path)? })
 }
 
-/// A name longer than any username is nobody's. It is not carried any further, least of all into the log.
+/// Rejects an oversized username before it can enter the Raft log.
 ///
 /// # Errors
-/// When it is one.
+/// `NotFound`, because no user can have such a name.
 pub fn known_length(username: &str) -> ApiResult<()> {
     if username.len() > LONGEST_NAME {
         return Err(ApiError::new(Code::NotFound, "there is no user of that name: check its spelling"));

@@ -20,7 +20,7 @@ const UNCHECKED_BYTES: u64 = 256 << 10;
 /// Checks whether a user's change would be refused, before its body is read.
 type BlobPrecheck = dyn Fn(&dyn ReadStore, UserId) -> query::Asked<()> + Send + Sync;
 
-/// What a client declares about a body.
+/// The length and digest that a client declares for a body.
 #[derive(Clone, Copy, Debug)]
 pub struct Announced {
     pub length: Option<u64>,

@@ -1,9 +1,9 @@
-//! Bytes out.
+//! Opens files for reading.
 //!
-//! One linearizable read finds the file and checks the right to it; the bytes stream from the primary, and from the next copy
-//! where it fails, in the same answer. They are opened by what this node knows while the others are asked whether that is
-//! still so, and no byte leaves before they have answered. A read that has sent nothing yet looks the file up once more before it gives up:
-//! a repair may just have moved it.
+//! One linearizable read finds the file and checks permission. The data streams from the primary, and fails over to the
+//! next copy within the same response. It is opened speculatively from the local state, but nothing is sent until the
+//! linearizable read confirms it. If no copy can be opened, the file is looked up again, because a repair may have
+//! moved it.
 
 use std::future::{pending, ready};
 use std::ops::Range;
@@ -28,10 +28,10 @@ use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{ClusterTime, ContentId, ReadStore, UserId, Version};
 use ringmaster_protocol::problem::Code;
 
-/// How often a file is looked up whose bytes cannot be opened.
+/// The most lookups of a file whose data cannot be opened.
 const ATTEMPTS: u32 = 2;
 
-/// The bytes that a read names.
+/// The file version that a read requests.
 #[derive(Clone)]
 enum Source {
     Current(FileRef),
@@ -46,16 +46,15 @@ struct Found {
     content: ContentStat,
     places: Places,
     user: UserId,
-    /// Whose limit of downloads it counts against. For a request that a policy allows, `user` is the owner.
+    /// The user whose download limit applies. For a request that a policy allows, `user` is the owner.
     sender: UserId,
-    /// The cluster time of the state in which it was found.
+    /// The cluster time of the state in which the file was found.
     seen_at: ClusterTime,
 }
 
-/// The first bytes, or why there are none.
 type Opened = Result<Download, DownloadError>;
 
-/// A file by what this node has applied, whose bytes are being opened while the others are asked whether it is still so.
+/// A file found in the local state, whose data is being opened while a linearizable read confirms it.
 struct Early<'a> {
     found: Arc<Found>,
     seen: Seen,
@@ -64,12 +63,12 @@ struct Early<'a> {
 }
 
 impl Caller {
-    /// Opens a file, or an older version of it. `choose` says by what was found which of its bytes are wanted, and makes the
-    /// head of the answer; it is asked again where the file is looked up again. There is no stream where it wants none.
+    /// Opens a file, or an older version of it. `choose` builds the response head and selects the byte range; it may be
+    /// called again for each lookup. An empty range yields no stream.
     ///
     /// # Errors
-    /// When the file is not there, not to be seen or a directory, when no copy can be read, when the user reads as many as one
-    /// may, and what `choose` refuses.
+    /// When the file is missing, not visible or a directory; no copy can be read; the user has too many downloads; or
+    /// `choose` fails.
     pub async fn open<T>(
         &self,
         file: FileRef,
@@ -147,14 +146,14 @@ impl Caller {
             };
             match opened {
                 Ok(bytes) => {
-                    // It runs from the state of now on: what was deleted before that is not kept for it.
+                    // Register the read at the confirmed state, so that it does not delay erasing older garbage.
                     let running = self.node().reads.begin(found.seen_at);
                     return Ok((head, Some(carried(bytes.inspect(move |_| _ = &running)).boxed())));
                 }
                 Err(error) => failed = Some(error),
             }
             if found.content.extents == 1 && found.places.is_lost_for_now() {
-                // That is what the look-up said, and another one would say no other.
+                // The index lists no usable copy, so another lookup would not help.
                 break;
             }
         }
@@ -174,7 +173,7 @@ impl Caller {
         Ok(opened.map(|bytes| bytes.inspect(move |_| _ = &in_hand).boxed()))
     }
 
-    /// Nothing where this node does not know the file, or not at once.
+    /// `None` if the file cannot be found immediately in the local state.
     fn open_early<T>(
         &self,
         source: Source,
@@ -184,7 +183,7 @@ impl Caller {
         let found = Arc::new(found?);
         let (_, range) = choose(&found.stat, &found.content).ok()?;
         let (opens, wanted) = (Arc::clone(&found), range.clone());
-        // For a head alone, or for what the client has already, no copy is looked for and no place taken.
+        // An empty range (a HEAD or an unmodified file) needs no copy and no download slot.
         let opening = match range.is_empty() {
             true => pending().boxed(),
             false => async move { self.open_found(&opens, wanted).await }.boxed(),
@@ -192,7 +191,7 @@ impl Caller {
         Some(Early { found, seen, range, opening })
     }
 
-    /// What the file is now; and what was opened early, if those are its bytes.
+    /// Returns the current file, and the speculative download if it is of the same data.
     async fn confirm(&self, early: Early<'_>, source: Source) -> ApiResult<(Arc<Found>, Option<(Range<u64>, Opened)>)> {
         let opened = Arc::clone(&early.found);
         let now = pin!(self.read_since(early.seen, move |store, who| find(store, who, &source)));

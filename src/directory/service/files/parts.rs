@@ -1,4 +1,4 @@
-//! Files that come in numbered parts, in any order, at any node.
+//! Multipart uploads, whose numbered parts may arrive in any order and at any node.
 
 use std::collections::BTreeMap;
 
@@ -19,22 +19,22 @@ use ringmaster_domain::rows::{Part, PartDigest, VersionId};
 use ringmaster_domain::terms::{FileRef, PathRef};
 use ringmaster_domain::{ContentId, Sha256, command};
 
-/// A part, and what is known of it before its bytes come.
+/// The identity of a part, and its declared length and digest.
 #[derive(Clone, Copy, Debug)]
 pub struct NewPart {
     pub upload_id: ContentId,
     /// 1 to 10,000.
     pub number: u32,
     pub length: Option<u64>,
-    /// What it must hash to, where the client says so.
+    /// The expected SHA-256, if the client sent one.
     pub digest: Option<Sha256>,
 }
 
 impl Caller {
-    /// Begins an upload in parts. It is the same one for each attempt under the client's name for it.
+    /// Begins a multipart upload. A retry with the same idempotency key returns the same upload.
     ///
     /// # Errors
-    /// When it could not become that file now.
+    /// When the target cannot be written now.
     pub async fn begin_parts(&self, target: &Target, described: impl Into<Described> + Send) -> ApiResult<PartsStat> {
         let described = described.into();
         let command = command::BeginParts {
@@ -52,11 +52,11 @@ impl Caller {
         Ok(open.unwrap_or_else(|_| command::BeginParts { upload_id, ..command }.started(now, expires_at)))
     }
 
-    /// Stores a part, in place of one of that number, with the digests that are said of it. What became of it is learnt by
-    /// sending it again.
+    /// Stores a part with its digests, replacing any part of the same number. If the outcome is unknown, send the part
+    /// again.
     ///
     /// # Errors
-    /// When there is no such upload, it takes no parts any more, or the bytes are none that were announced.
+    /// When the upload does not exist or accepts no more parts, or the body does not match its declaration.
     #[inline(never)]
     pub fn put_part<'a>(
         &'a self,
@@ -81,7 +81,7 @@ impl Caller {
     /// An upload, without its parts.
     ///
     /// # Errors
-    /// When the caller has none of that id.
+    /// When the caller has no such upload.
     pub async fn upload_in_parts(&self, id: ContentId) -> ApiResult<PartsStat> {
         Ok(self.read(move |store, who| query::upload_in_parts(store, who.user, id)).await??)
     }
@@ -89,21 +89,21 @@ impl Caller {
     /// An upload, and its parts in the order of their numbers.
     ///
     /// # Errors
-    /// When the caller has none of that id.
+    /// When the caller has no such upload.
     pub async fn parts(&self, id: ContentId, Paging { cursor, limit }: Paging) -> ApiResult<PartPage> {
         let parts = self.read_many(move |store, who| query::parts(store, who.user, id, cursor.as_deref(), limit));
         Ok(parts.await??)
     }
 
-    /// Those whose numbers are higher than `after`.
+    /// The parts whose numbers are higher than `after`.
     ///
     /// # Errors
-    /// When the caller has none of that id.
+    /// When the caller has no such upload.
     pub async fn parts_after(&self, id: ContentId, after: u32, limit: usize) -> ApiResult<PartPage> {
         Ok(self.read_many(move |store, who| query::parts_after(store, who.user, id, after, limit)).await??)
     }
 
-    /// All parts that are no pieces yet, with their upload.
+    /// The upload, and all parts that have not yet been added to its content as pieces.
     ///
     /// # Errors
     /// When there is no such upload.
@@ -119,11 +119,11 @@ impl Caller {
         }
     }
 
-    /// The content of a file, and at most `limit` of the parts that it came in, behind the number `after`: none where it is
-    /// not known to have come in parts.
+    /// A file's content id, and up to `limit` of its original parts after number `after`. The list is empty unless the
+    /// file is known to be a multipart upload.
     ///
     /// # Errors
-    /// When the file is not there, not to be seen or a directory.
+    /// When the file is missing, not visible or a directory.
     pub async fn pieces(
         &self,
         at: PathRef,
@@ -138,12 +138,12 @@ impl Caller {
         Ok(pieces.await??)
     }
 
-    /// Makes a file of the parts of a list, each with its digest. The same list goes on with what was begun, and hears what
-    /// became of it for as long as outcomes are remembered. `target` says what it becomes, where that is not what it was begun
-    /// for, and `attributes` what is known of the whole by its parts.
+    /// Assembles the listed parts into a file. A retry with the same list resumes, or returns the outcome while that is
+    /// retained. `target` overrides the original target, and `attributes` are those derived from the parts.
     ///
     /// # Errors
-    /// Whatever is refused keeps the parts: another list may do before the first was taken, and the same one afterwards.
+    /// When the list or the target is rejected. The parts are kept, and the list may be changed until one has been
+    /// accepted.
     #[inline(never)]
     pub fn complete_parts(
         &self,

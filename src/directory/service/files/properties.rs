@@ -1,4 +1,4 @@
-//! What users say of an entry, by names of their own.
+//! User-defined properties of entries.
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
@@ -8,18 +8,18 @@ use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::{FileRef, LockProof, Precondition};
 
 impl Caller {
-    /// All that is said of an entry.
+    /// All properties of an entry.
     ///
     /// # Errors
-    /// When it is not there, or not to be seen.
+    /// When the entry does not exist or is not visible.
     pub async fn properties(&self, file: FileRef) -> ApiResult<PropertyList> {
         Ok(self.read(move |store, who| query::properties(store, who.user, &file)).await??)
     }
 
-    /// Those of several entries, in one read. What is not there any more, or has none, is left out.
+    /// The properties of several entries, in one read. Entries that are missing or not visible are left out.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn properties_of_all(&self, files: Vec<FileRef>) -> ApiResult<Vec<PropertyList>> {
         let read = self.read_many(move |store, who| {
             let lists = files.iter().map(|file| query::properties(store, who.user, file));
@@ -28,11 +28,10 @@ impl Caller {
         read.await
     }
 
-    /// Sets and removes properties, all of them or none. What is to be removed need not be there.
+    /// Sets and removes properties atomically. Removing a missing property succeeds.
     ///
     /// # Errors
-    /// When they are too many or too large, the entry is not as the precondition has it, is locked, or the caller may not
-    /// change it.
+    /// When a size limit is exceeded, the precondition fails, the entry is locked, or the caller may not change it.
     pub async fn set_properties(
         &self,
         file: FileRef,
@@ -42,7 +41,7 @@ impl Caller {
     ) -> ApiResult<()> {
         let user = self.user().await?;
         let command = command::SetProperties { user, file, set, remove, precondition, lock };
-        // Before a megabyte of it is in the log.
+        // Check the limits before an oversized command enters the log.
         command.check()?;
         self.change_of(user, command.into()).await.map(drop)
     }

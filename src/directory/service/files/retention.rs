@@ -1,4 +1,4 @@
-//! For how long directories keep what is below them.
+//! Per-directory retention of old versions and trash.
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
@@ -6,7 +6,7 @@ use ringmaster_domain::command;
 use ringmaster_domain::query::{self, RetentionStat};
 use ringmaster_domain::terms::FileRef;
 
-/// What a directory says: nothing where a directory above it, or the policy, does.
+/// A directory's own retention settings. `None` inherits from an ancestor or the policy.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
     pub versions_keep: Option<u32>,
@@ -15,24 +15,24 @@ pub struct Retention {
 }
 
 impl Caller {
-    /// What holds for an entry, and what it says itself.
+    /// An entry's effective retention, and its own settings.
     ///
     /// # Errors
-    /// When it is not there, or not to be seen.
+    /// When the entry does not exist or is not visible.
     pub async fn retention(&self, file: FileRef) -> ApiResult<RetentionStat> {
         Ok(self.read(move |store, who| query::retention(store, who.user, &file)).await??)
     }
 
-    /// Those of the caller's directories that say something.
+    /// The caller's directories that have their own settings.
     ///
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn retentions(&self) -> ApiResult<Vec<RetentionStat>> {
         Ok(self.read_many(|store, who| query::retentions(store, who.user)).await??)
     }
 
     /// # Errors
-    /// When it is not the caller's directory.
+    /// When the caller does not own the directory.
     pub async fn set_retention(&self, directory: FileRef, says: Retention) -> ApiResult<()> {
         let Retention { versions_keep, versions_ms, trash_ms } = says;
         let set = |user| command::SetRetention { user, directory, versions_keep, versions_ms, trash_ms };

@@ -1,4 +1,4 @@
-//! Grants: what one user lets another do with a file or a whole directory.
+//! Shares, which give other users access to a file or a directory tree.
 
 use super::look::Paging;
 use super::names::known_length;
@@ -8,21 +8,21 @@ use ringmaster_domain::query::{self, Page, ShareStat, WaitingShare};
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{FileId, Outcome, Permission, command};
 
-/// What was granted to whom.
+/// The result of sharing an entry.
 #[derive(Clone, Debug)]
 pub struct Granted {
     pub file_id: FileId,
-    /// The group's name, where it was shared with one.
+    /// The name of the receiving user or group.
     pub username: String,
     pub group: bool,
     pub permission: Permission,
 }
 
 impl Caller {
-    /// Who has access to a file or a directory, by what is shared of itself first.
+    /// The shares that give access to an entry, direct ones first.
     ///
     /// # Errors
-    /// When it is not the caller's.
+    /// When the caller does not own the entry.
     pub async fn shares(&self, file: FileRef) -> ApiResult<Vec<ShareStat>> {
         Ok(self.read_many(move |store, who| query::shares(store, who.user, &file)).await??)
     }
@@ -35,18 +35,18 @@ impl Caller {
         Ok(self.read_many(move |store, who| query::given_shares(store, who.user, from)).await??)
     }
 
-    /// What others have shared with the caller.
+    /// The entries that others have shared with the caller.
     ///
     /// # Errors
-    /// When the cursor is none.
+    /// When the cursor is invalid.
     pub async fn shared(&self, Paging { cursor, limit }: Paging) -> ApiResult<Page> {
         Ok(self.read_many(move |store, who| query::shared(store, who.user, cursor.as_deref(), limit)).await??)
     }
 
-    /// Lets the user, or the members of the group, `with` read, or also change, a file or all that is below a directory.
+    /// Gives a user or group read or write access to a file or a directory tree.
     ///
     /// # Errors
-    /// When it is not the caller's, or there is no such user or group.
+    /// When the caller does not own the entry, or there is no such user or group.
     pub async fn share(&self, file: FileRef, with: String, permission: Permission) -> ApiResult<Granted> {
         known_length(&with)?;
         match self.change(|user| command::Share { user, file, with, permission }.into()).await? {
@@ -57,25 +57,25 @@ impl Caller {
         }
     }
 
-    /// Takes that back.
+    /// Revokes a share.
     ///
     /// # Errors
-    /// When it is not the caller's, or was not granted.
+    /// When the caller does not own the entry, or there is no such share.
     pub async fn unshare(&self, file: FileRef, with: String) -> ApiResult<()> {
         known_length(&with)?;
         self.change(|user| command::Unshare { user, file, with }.into()).await.map(drop)
     }
 
-    /// What strangers have shared with the caller, who has not answered yet.
+    /// The shares that the caller has neither accepted nor declined yet.
     ///
     /// # Errors
-    /// When a program asks.
+    /// When the caller uses an access key.
     pub async fn waiting_shares(&self) -> ApiResult<Vec<WaitingShare>> {
         Ok(self.read_many(|store, who| query::waiting(store, who.user)).await??)
     }
 
     /// # Errors
-    /// When a program asks, or nothing of that id waits.
+    /// When the caller uses an access key, or no share of that entry is pending.
     pub async fn answer_share(&self, file_id: FileId, accept: bool) -> ApiResult<()> {
         self.change(|user| command::AnswerShare { user, file_id, accept }.into()).await.map(drop)
     }

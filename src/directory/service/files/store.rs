@@ -1,13 +1,13 @@
-//! Bytes in.
+//! Stores a file from a single request.
 //!
-//! A look at the state first says whether the change could happen at all, so that a client is refused before it has sent a large
-//! body. Then the bytes go to the file servers, and one log entry makes them the file's content. What decides is that entry; the
-//! early look only spares work, and costs no round among the nodes unless it says no.
+//! A precheck rejects an impossible write before the client sends a large body. The data then goes to the file servers,
+//! and one log entry makes it the file's content. Only that entry is authoritative; the precheck saves work, and needs
+//! no round trip unless it rejects.
 //!
-//! Where the client has a name for its change, an early refusal is put in the log under it as well: an earlier attempt of the same
-//! change may still be on its way, held up by a network that was cut, and must not take effect after its client was told that
-//! nothing was done. So the look for a named change whose body may be in several extents is one at the state of now: the entry that
-//! begins those is not judged by that name, and a node that lags knows neither of the refusal nor of what an earlier attempt did.
+//! If the client sent an idempotency key, an early rejection is also recorded under it, so that a delayed earlier
+//! attempt cannot take effect after the client was told of the failure. If such a write may span several extents, its
+//! precheck is linearizable: the entry that begins the upload does not check the key, and a lagging node could miss a
+//! recorded outcome.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -30,34 +30,34 @@ use ringmaster_domain::{
 };
 use ringmaster_protocol::problem::Code;
 
-/// How often a file that changes under a refusal is looked at again.
+/// The most prechecks when the target keeps changing before a rejection can be recorded.
 const LOOKS: u32 = 4;
 
-/// The largest file, in bytes, whose copies are made anew, more than once if need be, before a name of the node's own has run
-/// out. That of a larger one is remembered as a client's is.
+/// The largest file whose copies can be rewritten several times within the lifetime of a node-generated idempotency
+/// key. A larger file's key is retained as long as a client's.
 const QUICKLY_COPIED: u64 = 64 * 1024 * 1024;
 
-/// A receipt that no state admits. A command that is not refused for another reason is refused for this one, which is not
-/// final and is not recorded.
+/// A receipt that `apply` never accepts. An otherwise valid command is rejected because of it, and that rejection is
+/// not final or recorded.
 pub(super) const NOWHERE: Receipt =
     Receipt { server_id: ServerId(0), epoch: Epoch(0), copy_id: CopyId(0), received_at: ClusterTime(0) };
 
 const NO_BYTES: Summary = Summary { size: 0, sha256: Sha256([0; 32]) };
 
-/// What is known of a file before its bytes come.
+/// The target of a write, and the declared length and digest of its body.
 #[derive(Clone, Debug)]
 pub struct Storing {
     pub target: Target,
     pub length: Length,
-    /// What the whole must hash to, where the client says so.
+    /// The expected SHA-256 of the body, if the client sent one.
     pub digest: Option<Sha256>,
 }
 
-/// How many bytes come. What is known is refused early where there is no room, and goes where there is.
+/// The declared size of a body, used for early space checks and for placement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Length {
     Known(u64),
-    /// A form is a little longer than its file.
+    /// An upper bound, such as the length of the form that contains the file.
     AtMost(u64),
     Unknown,
 }
@@ -78,7 +78,7 @@ impl Length {
     }
 }
 
-/// A change that could happen. Nothing of its body was asked for yet.
+/// A write that has passed its precheck. Its body has not been read yet.
 pub struct Admitted<'a> {
     caller: &'a Caller,
     storing: Storing,
@@ -87,23 +87,23 @@ pub struct Admitted<'a> {
     seen: Seen,
 }
 
-/// Whether the operation is a new one.
+/// Whether a write is new or a retry.
 enum Seen {
     New {
-        /// How many bytes the tree's owner has room for.
+        /// The bytes left in the quota of the tree's owner.
         room: u64,
     },
-    /// It came to an end before; the bytes are only compared.
+    /// The operation already has an outcome, so the body is only compared.
     Before(Box<Done>),
 }
 
 impl Caller {
-    /// Stores a file, and answers with its entry once it is on the disks of its file servers and in the log of a majority. Of a
-    /// body that is refused the rest is still in `body`.
+    /// Stores a file, and returns its entry once the copies are durable and a quorum has committed it. After a
+    /// rejection, the unread data remains in `body`.
     ///
     /// # Errors
-    /// When the change is refused, before its bytes were asked for if that can be known; when the body breaks off or is none that
-    /// was announced; when file servers went away. A client that does not know the outcome sends it again under the same name.
+    /// When the write is rejected (if possible before the body is read), the body is interrupted or does not match its
+    /// declaration, or file servers fail. After an unknown outcome, retry with the same idempotency key.
     #[inline(never)]
     pub fn store<'a>(
         &'a self,
@@ -114,10 +114,10 @@ impl Caller {
         Box::pin(async move { self.admit(storing).await?.take(described, body).await })
     }
 
-    /// The first half of [`Self::store`], for who learns the media type from the body: asks whether the change could happen.
+    /// The precheck of [`Self::store`], for an API that learns the media type from the body.
     ///
     /// # Errors
-    /// When it could not.
+    /// When the write would be rejected.
     #[inline(never)]
     pub fn admit(&self, storing: Storing) -> BoxFuture<'_, ApiResult<Admitted<'_>>> {
         Box::pin(self.precheck_store(storing))
@@ -141,7 +141,7 @@ impl Caller {
             let most = storing.length.at_most();
             let is_for_certain = named && most.is_none_or(|most| most > min_extent_bytes());
             let looked = if is_for_certain { None } else { Some(self.look(look.clone()).await?) };
-            // There may be more room than this node knows of, and the body would be cut off where it ends.
+            // A lagging node may underestimate the remaining quota, and would cut the body off too early.
             let most = most.unwrap_or(node.settings.max_file_bytes);
             let is_short = |seen: &Result<Seen, _>| matches!(seen, Ok(Seen::New { room }) if *room < most);
             let (actor, seen) = match looked.filter(|(_, seen)| !is_short(seen)) {
@@ -149,7 +149,8 @@ impl Caller {
                 None => self.read(move |store, who| Ok((who.actor().for_commit(), look(store, who)?))).await?,
             };
             match seen {
-                // What was done before is answered. Anything else would be refused when its bytes are stored.
+                // Full directory disks would reject the commit, so reject a new write now. A retry still gets its
+                // outcome.
                 Ok(seen) => match node.handle().full_nodes() {
                     Some(nodes) if matches!(seen, Seen::New { .. }) => return Err(ApiError::directory_full(&nodes)),
                     _ => return Ok(Admitted { caller: self, storing, actor, name, seen }),
@@ -165,8 +166,8 @@ impl Caller {
         Err(kept_changing())
     }
 
-    /// Has the refusal of a named operation applied and remembered, so that no other attempt of it takes effect later.
-    /// Nothing where it would not be refused any more, or an attempt came to an end meanwhile.
+    /// Records the rejection under the idempotency key, so that no other attempt takes effect later. `None` if the
+    /// write is no longer rejected, or another attempt has finished.
     async fn refuse_for_good(
         &self,
         target: &Target,
@@ -202,7 +203,7 @@ const fn is_about_target(error: &ApiError) -> bool {
 }
 
 impl Target {
-    /// How many bytes there is room for, or why the change would be refused now.
+    /// The remaining quota in bytes, or the reason why the write would be rejected now.
     fn room(&self, store: &dyn ReadStore, user: UserId, shown: &[LockProof], length: u64) -> query::Asked<u64> {
         match self {
             Self::New(at) | Self::Locked(at, _) => query::precheck_write(store, user, at, None, shown, length),
@@ -226,19 +227,19 @@ impl Target {
         change_command(self.purpose(&[]), user, None, content)
     }
 
-    /// The request, once its bytes are known.
+    /// The request to fingerprint, once the body's size and digest are known.
     fn asked(&self, user: UserId, whole: &Summary, described: &Described) -> Asked {
         Asked::change(self.command(user, whole, described))
     }
 
-    /// The request as one that was refused before its bytes had come.
+    /// The request to fingerprint if it is rejected before its body arrives.
     fn refusal(&self, user: UserId) -> Asked {
         Asked::refused(self.command(user, &NO_BYTES, &Described::default()))
     }
 }
 
 impl<'a> Admitted<'a> {
-    /// Brings the bytes in and makes them the content.
+    /// Receives the body and commits it as the file's content.
     ///
     /// # Errors
     /// As for [`Caller::store`].
@@ -287,7 +288,7 @@ impl<'a> Admitted<'a> {
         let purpose = target.purpose(caller.shown_locks());
         let stored = StoreFile { node, actor: actor.clone(), purpose, content_id: None };
         match stored.run(incoming, body, &named).await {
-            // Another attempt of the same change was refused while the bytes came.
+            // Another attempt with the same key may have been rejected while the body arrived.
             Err(error) if error.code == Code::IdempotencyKeyReused => {
                 let id = name.id.clone();
                 let done = caller.read(move |store, _| query::operation(store, user, &id)).await?;
@@ -311,9 +312,9 @@ impl<'a> Admitted<'a> {
 }
 
 impl Caller {
-    /// The answer to a repeat.
+    /// Rebuilds the response for a retry from its idempotency record.
     async fn answer_again(&self, user: UserId, done: Done, command: Command) -> ApiResult<Stat> {
-        // What was remembered has been read here, and whatever else an answer needs came before it.
+        // A local read suffices: this node has applied the record, and so everything before it.
         let again = move |store: &dyn ReadStore| query::answer_again(store, user, &done, &command);
         entry(self.node().handle().read_local(again).await??)
     }

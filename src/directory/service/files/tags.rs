@@ -7,10 +7,10 @@ use ringmaster_domain::command;
 use ringmaster_domain::terms::FileRef;
 
 impl Caller {
-    /// Gives a file these tags in the place of all that it has. It stays at its version.
+    /// Replaces all tags of a file, without creating a new version.
     ///
     /// # Errors
-    /// When the file is not there, a directory or locked, or the caller may not write to it.
+    /// When the file is missing, a directory or locked, or the caller may not write to it.
     pub async fn set_tags(&self, file: FileRef, tags: Vec<NamedText>) -> ApiResult<()> {
         let set = |user| command::SetTags { user, file, tags, precondition: None, lock: None };
         self.change(|user| set(user).into()).await.map(drop)

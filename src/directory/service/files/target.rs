@@ -1,22 +1,21 @@
-//! What bytes are to become.
+//! The destination of an upload.
 
 use ringmaster_domain::terms::{FileRef, LockProof, NewLock, PathRef, Precondition, Purpose, Replace};
 
-/// The file that bytes become.
+/// The file that uploaded data creates or updates.
 #[derive(Clone, Debug)]
 pub enum Target {
-    /// A new one, with its missing parents.
+    /// A new file. Missing parent directories are created.
     New(PathRef),
-    /// A new one that is locked from the beginning.
+    /// A new file that is created with a lock.
     Locked(PathRef, NewLock),
-    /// The next version of the file that is at a path, and a new one where nothing is.
+    /// The next version of the file at a path, or a new file if there is none.
     Replacing(PathRef, Replace),
-    /// A new version of one that is there.
+    /// A new version of an existing file.
     Version { file: FileRef, precondition: Option<Precondition>, lock: Option<LockProof> },
 }
 
 impl Target {
-    /// `shown` are the tokens of locks that the request shows.
     pub(super) fn purpose(&self, shown: &[LockProof]) -> Purpose {
         let shown = shown.to_vec();
         match self.clone() {

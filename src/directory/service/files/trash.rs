@@ -1,4 +1,4 @@
-//! What was deleted, and having it back.
+//! Lists, restores and empties the trash.
 
 use super::look::Paging;
 use crate::error::{ApiError, ApiResult};
@@ -7,37 +7,36 @@ use ringmaster_domain::query::{self, TrashPage};
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::{FileId, FilePath, Outcome, command};
 
-/// What became of the trash.
 #[derive(Clone, Copy, Debug)]
 pub struct Emptied {
-    /// Entries that were there, each with all below it.
+    /// The trash entries removed; a directory counts once.
     pub removed: u64,
-    /// More are left: empty it again.
+    /// Whether entries remain, so that the call must be repeated.
     pub more: bool,
 }
 
 impl Caller {
-    /// What the caller can have back, the oldest first.
+    /// The caller's restorable entries, the oldest first.
     ///
     /// # Errors
-    /// When the cursor is none.
+    /// When the cursor is invalid.
     pub async fn trash(&self, Paging { cursor, limit }: Paging) -> ApiResult<TrashPage> {
         let trash = self.read_many(move |store, who| query::trash(store, who.user, cursor.as_deref(), limit));
         Ok(trash.await??)
     }
 
-    /// Puts it back where it was, or to another path.
+    /// Restores an entry to its original path, or to `to`.
     ///
     /// # Errors
-    /// When it is there no more, or something is where it is to go.
+    /// When the entry is not in the trash, or the destination exists.
     pub async fn restore_trashed(&self, file_id: FileId, to: Option<FilePath>) -> ApiResult<Stat> {
         self.change_entry(|user| command::RestoreTrashed { user, file_id, to }.into()).await
     }
 
-    /// Deletes for good what is in the trash, or one entry of it.
+    /// Permanently deletes one entry of the trash, or all of them.
     ///
     /// # Errors
-    /// When that entry is not there.
+    /// When the entry is not in the trash.
     pub async fn empty_trash(&self, file_id: Option<FileId>) -> ApiResult<Emptied> {
         match self.change(|user| command::EmptyTrash { user, file_id }.into()).await? {
             Outcome::Progress { rows, more } => Ok(Emptied { removed: u64::from(rows), more }),

@@ -1,4 +1,4 @@
-//! Changing the tree. None of this moves a byte.
+//! Creates directories, and moves, copies and deletes entries. No file data is transferred.
 
 use crate::error::ApiResult;
 use crate::service::caller::Caller;
@@ -9,30 +9,30 @@ use ringmaster_domain::terms::{FileRef, LockProof, PathRef, Precondition, Replac
 use ringmaster_domain::{Asked, Command, Outcome, Schema, command};
 use ringmaster_protocol::problem::Code;
 
-/// An entry that gets another name, or another place.
+/// The parameters of a move or rename.
 #[derive(Clone, Debug)]
 pub struct Move {
     pub from: FileRef,
     pub to: PathRef,
     pub lock: Option<LockProof>,
-    /// The owner passes over the locks of others.
+    /// Lets the owner override other users' locks.
     pub break_locks: bool,
     pub precondition: Option<Precondition>,
     pub over: Over,
 }
 
-/// What may be where something comes by a move or a copy.
+/// The kind of entry that a move or copy may overwrite.
 #[derive(Clone, Debug)]
 pub enum Over {
     Nothing,
-    /// A file: one that comes by a copy is its next version, one that comes by a move has it deleted.
+    /// A file. A copy becomes its next version; a move deletes it.
     File(Replace),
-    /// Also a directory, which is deleted with all that is below it.
+    /// A file, or a directory, which is deleted recursively.
     Anything(Replace),
 }
 
 impl Over {
-    /// As commands say it: what may be replaced, and whether a directory may.
+    /// The `replace` and `replace_directory` fields of a command.
     fn said(self) -> (Option<Replace>, bool) {
         match self {
             Self::Nothing => (None, false),
@@ -42,30 +42,28 @@ impl Over {
     }
 }
 
-/// A file that names the bytes of another.
+/// The parameters of a copy, which shares the source's data.
 #[derive(Clone, Debug)]
 pub struct Copy {
     pub from: FileRef,
     pub to: PathRef,
-    /// What it says of itself in the place of what the source does.
+    /// Metadata that replaces the source's.
     pub described: Option<Description>,
     pub tags: Option<Tags>,
-    /// Of the source.
+    /// Applies to the source.
     pub precondition: Option<Precondition>,
     pub over: Over,
 }
 
-/// An entry that goes.
 #[derive(Clone, Debug)]
 pub struct Deletion {
     pub file: FileRef,
-    /// With all that is below it.
     pub recursive: bool,
-    /// Past the trash.
+    /// Bypasses the trash.
     pub permanently: bool,
     pub precondition: Option<Precondition>,
     pub lock: Option<LockProof>,
-    /// The owner passes over the locks of others.
+    /// Lets the owner override other users' locks.
     pub break_locks: bool,
 }
 
@@ -73,7 +71,7 @@ impl Caller {
     /// Makes a directory, with its missing parents.
     ///
     /// # Errors
-    /// When something is there, or the caller may not.
+    /// When the path exists, or the caller lacks permission.
     pub async fn mkdir(&self, at: PathRef) -> ApiResult<Stat> {
         self.make_directory(at, false).await
     }
@@ -93,7 +91,7 @@ impl Caller {
     /// Moves or renames a file, or a directory with all that is below it.
     ///
     /// # Errors
-    /// When something is where it is to go, it is locked, or the caller may not.
+    /// When the destination exists, the entry is locked, or the caller lacks permission.
     pub async fn rename(&self, moved: Move) -> ApiResult<Stat> {
         self.relocate(moved, false).await
     }
@@ -124,10 +122,10 @@ impl Caller {
         self.change_entry(|user| rename(user).into()).await
     }
 
-    /// Copies a file. Both name the same bytes from then on.
+    /// Copies a file. Both files then reference the same data.
     ///
     /// # Errors
-    /// When something is where it is to go, or the caller may not.
+    /// When the destination exists, or the caller lacks permission.
     pub async fn copy(&self, copy: Copy) -> ApiResult<Stat> {
         self.copy_version(copy, None, Attributes::default()).await
     }
@@ -169,7 +167,7 @@ impl Caller {
     /// deleted.
     ///
     /// # Errors
-    /// When it is not as the precondition has it, is locked, has something below it, or the caller may not.
+    /// When the precondition fails, the entry is locked or not empty, or the caller lacks permission.
     pub async fn delete(&self, deletion: Deletion) -> ApiResult<()> {
         let Deletion { file, recursive, permanently, precondition, lock, break_locks } = deletion;
         let delete = |user| command::Delete { user, file, recursive, precondition, lock, permanently, break_locks };

@@ -1,4 +1,5 @@
-//! Files that come in several requests, one behind the other. What came before one broke off is kept, and any node goes on.
+//! Resumable uploads, which arrive in consecutive requests. Data received before an interruption is kept, and any node
+//! can resume.
 //!
 //! An upload ends with its last byte, which makes a file of it. Its id is random. The idempotency record of its beginning maps
 //! the client's key to that id, and the record of its completion maps the id to the file. So a retry of any request finds out
@@ -28,46 +29,46 @@ use ringmaster_domain::terms::{FileRef, Purpose};
 use ringmaster_domain::{Asked, Command, ContentId, Outcome, Rejection, Schema, Sha256, UserId, WallTime, command};
 use ringmaster_protocol::problem::Code;
 
-/// How long an upload waits for its client to go on.
+/// How long an idle upload is kept.
 pub(super) const IDLE_MS: u64 = 24 * 60 * 60 * 1000;
 
-/// What is known of an upload when it begins.
+/// The parameters of a new resumable upload.
 pub struct NewUpload {
     pub target: Target,
     pub described: Described,
-    /// The size of the whole, where it is known.
+    /// The total size, if known.
     pub length: Option<u64>,
 }
 
 /// The response to the beginning of an upload.
 pub struct Begun {
     pub upload_id: ContentId,
-    /// When it was to expire, as of its beginning.
+    /// The upload's initial expiry.
     pub expires_at: WallTime,
-    /// Its present state; `None` if this is a retry and the upload has ended since.
+    /// The upload's current state; `None` if this is a retry and the upload has ended since.
     pub open: Option<UploadStat>,
 }
 
-/// What there is under an upload's id.
+/// Whether an upload is still open or has been completed.
 pub enum Upload {
     Open(Box<UploadStat>),
-    /// It has become this file, of so many bytes then.
+    /// The resulting file, and its size at completion.
     File(Box<Stat>, u64),
 }
 
-/// What a request has brought an upload to.
+/// The state of an upload after one request.
 pub struct Received {
     /// The next byte to be sent.
     pub offset: u64,
-    /// What the upload has become, where it was whole.
+    /// The resulting file, if the upload is now complete.
     pub finished: Option<Stat>,
 }
 
 impl Caller {
-    /// Begins an upload. It is the same one for each attempt under the client's name for it.
+    /// Begins an upload. A retry with the same idempotency key returns the same upload.
     ///
     /// # Errors
-    /// When it could not become that file now.
+    /// When the target cannot be written now.
     #[inline(never)]
     pub fn begin_upload(&self, new: NewUpload) -> BoxFuture<'_, ApiResult<Begun>> {
         Box::pin(async move {
@@ -133,7 +134,7 @@ impl Caller {
         })
     }
 
-    /// Makes an upload that lacks no bytes the file that it was begun for.
+    /// Commits a fully received upload to its original target.
     async fn finish_whole(&self, found: &UploadStat) -> ApiResult<Stat> {
         let actor = self.actor().await?;
         let last = self.finishing(&self.fresh_name(), actor.user, found.upload_id, None);
@@ -161,10 +162,10 @@ impl Caller {
         Last { operation: Some(operation), attributes: None }
     }
 
-    /// What has become of an upload.
+    /// The state of an open or completed upload.
     ///
     /// # Errors
-    /// When the caller has none of that id.
+    /// When the caller has no such upload.
     pub async fn upload(&self, id: ContentId) -> ApiResult<Upload> {
         let look = self.read(move |store, who| {
             let open = query::upload(store, who.user, id)?;
@@ -179,20 +180,20 @@ impl Caller {
         Ok(look.await??)
     }
 
-    /// An upload that has not come to its end.
+    /// An upload that is still open.
     ///
     /// # Errors
-    /// When the caller has none of that id.
+    /// When the caller has no such upload.
     pub async fn open_upload(&self, id: ContentId) -> ApiResult<UploadStat> {
         Ok(self.read(move |store, who| query::upload(store, who.user, id)).await??)
     }
 
-    /// Takes the next bytes of an upload, which begin at `offset`; `comes` is their number, where it is known. The last one makes
-    /// a file of it. `length` is the size of the whole, where the client has told it now.
+    /// Appends the body at `offset`; `body_bytes` is its size, if known. The last byte commits the file. `length` is
+    /// the total size, if the client declares it in this request.
     ///
     /// # Errors
-    /// When the upload is not at that byte, or has another length: then no byte was taken. Where the body broke off, what came of
-    /// it is kept first. A whole upload that is refused stays: it can be finished as something else.
+    /// When the offset or the length does not match; nothing is stored then. An interrupted body is stored as far as it
+    /// arrived. If the commit is rejected, the upload stays and can be finished with another target.
     #[inline(never)]
     pub fn receive<'a>(
         &'a self,
@@ -281,10 +282,10 @@ impl Caller {
         })
     }
 
-    /// Makes a file of what has all its bytes: after a refusal, or as another one than it was begun for.
+    /// Commits a fully received upload, after a rejection or to a different target.
     ///
     /// # Errors
-    /// When bytes are missing, and when it cannot become that file.
+    /// When data is missing, or the target cannot be written.
     #[inline(never)]
     pub fn finish_upload(&self, id: ContentId, target: Option<Target>) -> BoxFuture<'_, ApiResult<Stat>> {
         Box::pin(async move {
@@ -309,17 +310,17 @@ impl Caller {
         })
     }
 
-    /// Gives an upload up, in order or in parts.
+    /// Aborts a resumable or multipart upload.
     ///
     /// # Errors
-    /// When the caller has none of that id, or it has become a file.
+    /// When the caller has no such upload, or it is already complete.
     pub async fn end_upload(&self, upload_id: ContentId) -> ApiResult<()> {
         let (user, known): (_, Result<(), Rejection>) =
             self.read(move |store, who| Ok((who.user, query::has_upload(store, who.user, upload_id)?))).await?;
         known?;
         let (node, command) = (self.node(), command::EndUpload { user, upload_id });
         let outcome = node.propose(self.actor().await?.proposal(None, command)).await?;
-        // There was none any more: an attempt of our own may have ended it, or somebody has finished it meanwhile.
+        // If nothing was removed, either an earlier attempt aborted the upload or another request completed it.
         let ended = matches!(outcome, Outcome::Progress { rows, .. } if rows > 0);
         if !ended && node.handle().read(move |store| query::finished(store, user, upload_id)).await?.is_some() {
             let detail = "this upload has already completed and was not cancelled: delete the file instead";
@@ -328,10 +329,10 @@ impl Caller {
         Ok(())
     }
 
-    /// The caller's uploads that have not come to their end, of each kind.
+    /// The caller's open uploads of all kinds.
     ///
     /// # Errors
-    /// When the cursor is none.
+    /// When the cursor is invalid.
     pub async fn uploads(&self, Paging { cursor, limit }: Paging) -> ApiResult<UploadPage> {
         let uploads = self.read_many(move |store, who| query::uploads(store, who.user, cursor.as_deref(), limit));
         Ok(uploads.await??)
@@ -372,7 +373,7 @@ impl Caller {
     }
 }
 
-/// What the bytes that came hash to.
+/// The SHA-256 of the data received so far.
 pub fn digest_so_far(found: &UploadStat) -> Option<Sha256> {
     HashState(found.upload.hash.clone()).digest()
 }

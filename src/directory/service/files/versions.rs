@@ -1,4 +1,4 @@
-//! What files were, and having it back.
+//! Lists and restores old versions of files.
 
 use super::look::Paging;
 use crate::error::ApiResult;
@@ -12,7 +12,7 @@ impl Caller {
     /// The versions of a file, the newest first.
     ///
     /// # Errors
-    /// When the caller may not change it: older versions may hold what a reader was not meant to see.
+    /// When the caller lacks write access: old versions may contain data that a reader was not meant to see.
     pub async fn versions(&self, file: FileRef, Paging { cursor, limit }: Paging) -> ApiResult<VersionPage> {
         let versions =
             self.read_many(move |store, who| query::versions(store, who.user, &file, cursor.as_deref(), limit));
@@ -22,7 +22,7 @@ impl Caller {
     /// Makes an older version the newest one.
     ///
     /// # Errors
-    /// When it is kept no more, the file is not as the precondition has it, is locked, or the caller may not change it.
+    /// When the version is no longer kept, the precondition fails, the file is locked, or the caller may not change it.
     pub async fn restore_version(
         &self,
         file: FileRef,

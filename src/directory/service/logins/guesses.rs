@@ -22,11 +22,11 @@ use ringmaster_listener::Block;
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Counter, EncodeLabelSet, Family, Metrics};
 
-/// The wait after the first failure too many.
+/// The delay after the failure that exhausts the budget.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
-/// For how long an address is known to be a user's.
+/// How long an address stays known after a successful login.
 const KNOWN_FOR: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Accounts, addresses and pairs of them that are remembered; the oldest are forgotten for others. A few megabytes.
+/// The most entries per map, a few megabytes in total. The oldest are evicted.
 const REMEMBERED: usize = 16_384;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -34,7 +34,7 @@ struct By {
     by: &'static str,
 }
 
-/// The memory of a node.
+/// Throttles failed logins at this node.
 #[derive(Debug)]
 pub(crate) struct Guesses {
     rules: Logins,
@@ -64,7 +64,7 @@ struct Tally {
 }
 
 impl Tally {
-    /// Forgets the failures if the last one is `longest` ago. Successful logins do not keep them alive.
+    /// Forgets the failures if the last one is older than `max_wait`. Successful logins do not keep them alive.
     fn aged(self, longest: Duration, now: Instant) -> Self {
         let is_recent = self.last_failure.is_some_and(|last| now.duration_since(last) < longest);
         if is_recent { self } else { Self { in_flight: self.in_flight, ..Self::default() } }
@@ -106,7 +106,7 @@ impl<K: Clone + Eq + Hash> Bounded<K, Tally> {
     }
 }
 
-/// A map that forgets what was not touched for longest.
+/// A map that evicts the least recently changed entries.
 #[derive(Debug)]
 pub(super) struct Bounded<K, V>(HashMap<K, (Instant, V)>);
 
@@ -117,7 +117,7 @@ impl<K, V> Default for Bounded<K, V> {
 }
 
 impl<K: Clone + Eq + Hash, V: Copy + Default> Bounded<K, V> {
-    /// What is remembered, if it was touched since then.
+    /// The value, if it was changed less than `within` ago.
     pub(super) fn get(&self, key: &K, within: Duration, now: Instant) -> Option<V> {
         self.0.get(key).filter(|(touched, _)| now.duration_since(*touched) < within).map(|(_, value)| *value)
     }
@@ -127,7 +127,7 @@ impl<K: Clone + Eq + Hash, V: Copy + Default> Bounded<K, V> {
         how(&mut value);
         self.0.insert(key.clone(), (now, value));
         if self.0.len() > REMEMBERED {
-            // A quarter at once, so that not each one costs a walk.
+            // Evict a quarter at once, to amortize the scan.
             let mut times: Vec<Instant> = self.0.values().map(|(touched, _)| *touched).collect();
             let (_, oldest, _) = times.select_nth_unstable(REMEMBERED / 4);
             let oldest = *oldest;
@@ -143,7 +143,7 @@ pub(crate) struct Try<'a> {
     /// `None` if the attempt names no account.
     account: Option<String>,
     address: Option<Block>,
-    /// Both, if the address is known for the account.
+    /// The account and the address, if the address is known for the account.
     pair: Option<(String, Block)>,
 }
 
@@ -165,12 +165,12 @@ impl Guesses {
     }
 
     /// # Errors
-    /// When the account or the address has to wait: whether or not there is such an account, so that it does not tell.
+    /// When the account or the address is throttled. The result does not reveal whether the account exists.
     pub(crate) fn begin(&self, account: &str, address: Option<Block>, now: Instant) -> ApiResult<Try<'_>> {
         self.begin_by(Some(account.to_owned()), address, now)
     }
 
-    /// The same for who does not say whose account it is: the address alone counts.
+    /// Begins an attempt that names no account, and so counts only against the address.
     ///
     /// # Errors
     /// When the address has to wait.
@@ -193,7 +193,7 @@ impl Guesses {
             Some(pair) => known.at_known.current(Some(pair), longest, now),
             None => known.accounts.current(account.as_ref(), longest, now),
         };
-        // The neighbours' failures do not hold up a user at a known address until the account itself has failed there.
+        // Other failures at a known address do not throttle a user until the account itself has failed there.
         let is_exempt = pair.is_some() && of_account.failures == 0;
         let of_address = known.addresses.current(address.as_ref().filter(|_| !is_exempt), longest, now);
         for (by, tally, free) in
@@ -236,7 +236,7 @@ impl Try<'_> {
         }
     }
 
-    /// Calls `how` with each tally that this attempt counts in, and with its budget.
+    /// Calls `apply` with each tally that this attempt counts in, and with its budget.
     fn update(&self, known: &mut Known, now: Instant, how: impl Fn(&mut Tally, u64)) {
         let rules = &self.guesses.rules;
         known.accounts.update(self.account.as_ref(), now, |tally| how(tally, rules.account_failures));

@@ -17,18 +17,18 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::local;
 use ringmaster_protocol::problem::Code;
 
-/// Logins that may wait for the issuer: a part of those that a node has in hand, so that one that hangs leaves places for
-/// passwords.
+/// The most logins that wait for the provider. It is below the limit on all logins, so a hung provider cannot block
+/// password logins.
 const WAITING: usize = 16;
 
 pub(crate) struct OidcLogins {
     pub(crate) issuer: IdentityProvider,
-    /// Where browsers log in, without a slash at its end.
+    /// The base URL for browser logins, without a trailing slash.
     pub(crate) public_url: String,
-    /// Whoever the issuer lets in may have an account, whatever the policy says.
+    /// Whether every user of the provider may get an account, regardless of the signup policy.
     pub(crate) vouched: bool,
     username_claim: String,
-    /// A claim, and what it is for an admin.
+    /// The claim and the value that identify an admin.
     admin: Option<(String, String)>,
     /// A claim that names groups; empty for none.
     groups_claim: String,
@@ -45,7 +45,7 @@ pub(crate) struct Rights {
 }
 
 impl OidcLogins {
-    /// Nothing where none is configured.
+    /// `None` if no provider is configured.
     ///
     /// # Errors
     /// If the client secret or the CA file cannot be read, or other users may read the secret.
@@ -87,10 +87,10 @@ impl OidcLogins {
         }))
     }
 
-    /// A place among those who wait for the issuer.
+    /// A permit for one call to the provider.
     ///
     /// # Errors
-    /// When there is none.
+    /// When too many calls are in flight.
     pub(crate) fn place(&self) -> ApiResult<SemaphorePermit<'_>> {
         let detail = "too many logins are waiting for the identity provider: try again in a few seconds, or log in \
             with a password";

@@ -1,9 +1,8 @@
-//! Hashing of passwords (argon2id), on threads of their own.
+//! Password hashing (argon2id) on dedicated threads.
 //!
-//! Each hash takes 19 MiB and tens of milliseconds of a core. The threads keep their memory from one hash to the next:
-//! asked for anew each time, it stayed with the allocator of whatever thread had used it, and a flood of logins made the
-//! process larger for good. What waits for a thread is bounded; what finds no place there is refused at once, and nothing
-//! else of the node waits for it.
+//! Each hash takes 19 MiB and tens of milliseconds of a core. The threads reuse their memory, because the allocator
+//! retains freed memory per thread, so a flood of logins would grow the process permanently. The queue is bounded,
+//! excess jobs are rejected at once, and no other work waits for it.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -23,12 +22,13 @@ use ringmaster_platform::host::is_simulated;
 use ringmaster_protocol::problem::Code;
 use ringmaster_telemetry::{Counter, Metrics};
 
-/// So many cores at the most are taken from everything else, and never more than half of them.
+/// The most hashing threads. They are also limited to half of the cores.
 const THREADS: usize = 2;
-/// Nobody waits longer for his turn: he is told so before his request is given up, which would leave him in doubt.
+/// The longest wait for a result. It is below the request deadline, so the client gets a definite rejection instead of
+/// an unknown outcome.
 const LONGEST: Duration = Duration::from_secs(8);
 const _: () = assert!(LONGEST.as_millis() < ANSWERED_WITHIN.as_millis(), "there is no time left to answer");
-/// What a password is hashed with where there is no such user, so that the time taken does not tell who has an account.
+/// Used when the user does not exist, so that timing does not reveal which accounts exist.
 const NOBODYS_SALT: &[u8] = b"nobody has this!";
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ enum Work {
         salt: [u8; 16],
         hashed: oneshot::Sender<Result<String, String>>,
     },
-    /// Nothing is stored of who does not exist.
+    /// `stored` is `None` if the user does not exist.
     Verify {
         stored: Option<String>,
         verified: oneshot::Sender<Result<bool, String>>,
@@ -70,7 +70,7 @@ impl Job {
     }
 }
 
-/// The way to the threads. They end when it is dropped.
+/// Submits jobs to the hashing threads, which stop when it is dropped.
 #[derive(Debug)]
 pub(crate) struct Passwords {
     turns: Arc<Turns<Job>>,
@@ -100,22 +100,22 @@ impl Passwords {
         Ok(Self { turns, refused })
     }
 
-    /// What is stored of a password, in the usual form (PHC).
+    /// Hashes a password into a PHC string.
     pub(crate) async fn hash(&self, password: String, salt: [u8; 16], whose: Standing) -> ApiResult<String> {
         let (hashed, answer) = oneshot::channel();
         self.give(Job { password, work: Work::Hash { salt, hashed } }, whose)?;
         self.hear(answer).await
     }
 
-    /// Whether a password is the one of which `stored` was kept. Nothing is stored of a user who does not exist: the same
-    /// work is done then.
+    /// Whether the password matches the hash `stored`. Without a hash, it does the same amount of work and returns
+    /// false.
     pub(crate) async fn is_right(&self, password: String, stored: Option<String>, whose: Standing) -> ApiResult<bool> {
         let (verified, answer) = oneshot::channel();
         self.give(Job { password, work: Work::Verify { stored, verified } }, whose)?;
         self.hear(answer).await
     }
 
-    /// Who has waited for too long is told so while his request has time left, and nobody works for him any more.
+    /// Waits up to `MAX_WAIT`. After a timeout, the threads skip the job.
     async fn hear<T>(&self, answer: oneshot::Receiver<Result<T, String>>) -> ApiResult<T> {
         match tokio::time::timeout(LONGEST, answer).await {
             Ok(answer) => answer.map_err(ApiError::internal)?.map_err(ApiError::internal),
@@ -148,13 +148,13 @@ fn threads() -> usize {
     (std::thread::available_parallelism().map_or(1, NonZeroUsize::get) / 2).clamp(1, THREADS)
 }
 
-/// How far the threads stand back behind all others (`nice`): a flood of guesses takes what those leave, and a tenth of a core
-/// where they leave nothing.
+/// The priority of the hashing threads. A flood of guesses gets only idle CPU time, or a tenth of a core under
+/// contention.
 #[cfg(target_os = "linux")]
 const BEHIND: i32 = 10;
 
 fn work(turns: &Turns<Job>) {
-    // Of this thread alone, which elsewhere would be all of the process.
+    // On Linux `nice` affects only this thread; elsewhere it would affect the whole process.
     #[cfg(target_os = "linux")]
     if let Err(error) = rustix::process::nice(BEHIND) {
         tracing::warn!(%error, "cannot lower the priority of the password hashing threads");
@@ -226,7 +226,7 @@ mod tests {
     use super::super::turns::WAITING;
     use super::*;
 
-    /// What was stored by the crate's own way before must still open, and what is stored now opens there.
+    /// Hashes must be interchangeable with those of the crate's high-level API.
     #[tokio::test]
     async fn a_hash_is_the_one_that_the_crate_itself_makes() {
         let passwords = Passwords::start(&Metrics::new()).expect("threads");
@@ -244,7 +244,7 @@ mod tests {
         }
     }
 
-    /// Where the threads get no time, since the machine has much else to do.
+    /// Models threads that get no CPU time on an overloaded machine.
     #[tokio::test(start_paused = true)]
     async fn who_waits_too_long_is_told_so_before_his_request_is_given_up() {
         let refused = Metrics::new().counter("ringmaster_refused_total", "Refused");

@@ -1,7 +1,7 @@
-//! How many accounts an address has asked for within an hour, where anybody may make one.
+//! Limits the open signups per address and hour.
 //!
-//! It stands in this node's memory alone, as wrong passwords do: an address gets the number of each node, and a node that
-//! starts again begins anew. Behind a proxy that is not trusted all strangers are one address.
+//! The counts are only in this node's memory: an address gets the limit at each node, and a restart resets it. All
+//! clients behind an untrusted proxy share one address.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ pub(crate) struct Signups {
     known: Mutex<Bounded<Block, Window>>,
 }
 
-/// What an address has asked for since then.
+/// The signups of one address in its current window.
 #[derive(Clone, Copy, Debug, Default)]
 struct Window {
     begun: Option<Instant>,
@@ -33,7 +33,7 @@ impl Signups {
         Self { most, known: Mutex::default() }
     }
 
-    /// Counts a signup, before anything is done for it.
+    /// Counts a signup before any work is done for it.
     ///
     /// # Errors
     /// When the address has to wait.
@@ -74,7 +74,7 @@ mod tests {
         let wait = |at| signups.begin(address(1), at).err().and_then(|error| error.after);
         let first = wait(begun + Duration::from_secs(10)).expect("it waits");
         assert_eq!(first, WINDOW - Duration::from_secs(10));
-        // Asking does not prolong it.
+        // Rejected attempts do not extend the wait.
         assert_eq!(wait(begun + Duration::from_secs(20)), Some(WINDOW - Duration::from_secs(20)));
         assert!(signups.begin(address(2), begun).is_ok());
         assert!(signups.begin(address(1), begun + WINDOW).is_ok());

@@ -1,19 +1,18 @@
-//! Which passwords are taken: as NIST SP 800-63B has it, by length and by what everybody tries first, and by no rule of how
-//! many kinds of letters there are.
+//! Password rules according to NIST SP 800-63B: length limits and a blocklist, but no composition rules.
 //!
-//! The list is that of the most common ones of leaked collections, as far as they are long enough. It is short: whoever
-//! guesses gets no more than a few tries (`guesses`).
+//! The blocklist has the most common leaked passwords that are long enough. It can be short because `guesses` allows
+//! only a few attempts.
 
 use crate::error::{ApiError, ApiResult};
 
 const FEWEST_LETTERS: usize = 8;
-/// It keeps the hash's cost bounded.
+/// Bounds the cost of hashing.
 const MOST_BYTES: usize = 1024;
-/// In small letters, in order.
+/// Lowercase and sorted.
 const COMMON: &str = include_str!("common_passwords.txt");
 
 /// # Errors
-/// When somebody would guess it soon, or it is too short or too long.
+/// When the password is easy to guess, too short or too long.
 pub fn check_password(password: &str, username: &str) -> ApiResult<()> {
     if password.chars().count() < FEWEST_LETTERS || password.len() > MOST_BYTES {
         return Err(ApiError::invalid(

@@ -1,5 +1,5 @@
-//! Which sessions and access keys this node has just told the cluster to be in use, so that a hundred requests at once say so
-//! once.
+//! Deduplicates the proposals that record the last use of a session or access key, so that concurrent requests cause
+//! only one.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -9,21 +9,20 @@ use tokio::time::Instant;
 
 use ringmaster_domain::{AccessKey, Command, Sha256, command};
 
-/// One that was not noted after this long is told of again.
+/// After this time, a use that is still unrecorded is proposed again.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Of them within that time; of more nothing is told until it is over.
+/// Further uses are not recorded until the next window.
 const REMEMBERED: usize = 4096;
 
-/// What is in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum InUse {
-    /// SHA-256 of its token.
+    /// The SHA-256 of the session's token.
     Session(Sha256),
     Key(AccessKey),
 }
 
 impl InUse {
-    /// What tells the cluster.
+    /// The command that records the use.
     pub(crate) fn command(self) -> Command {
         match self {
             Self::Session(token_hash) => command::TouchSession { token_hash }.into(),
@@ -42,7 +41,7 @@ impl Default for Touches {
 }
 
 impl Touches {
-    /// Whether this is the first to tell of it.
+    /// Whether this is the credential's first use in the window, and the window has capacity.
     pub(crate) fn begins(&self, in_use: InUse) -> bool {
         let mut told = self.0.lock();
         if told.0.elapsed() > PATIENCE {

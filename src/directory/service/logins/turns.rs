@@ -1,26 +1,26 @@
-//! Whose password is hashed next.
+//! The priority queue of the password hashing threads.
 //!
-//! Who is known goes before strangers: somebody who has logged in from his address before does not wait for those who guess.
-//! And a stranger's guess is followed by a rest of the thread that worked on it, in which it takes known ones only. So whoever
-//! guesses gets half of the threads' time at the most, and the rest of the node keeps its pace.
+//! Known clients go first, so a user at a familiar address does not wait behind guessers. After a failed attempt by an
+//! unknown client, the thread serves only known clients for as long as that attempt took. Guessers thus get at most
+//! half of the threads' time.
 
 use std::collections::VecDeque;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::time::Instant;
 
-/// What may wait of each kind: about a second's work.
+/// The queue capacity per priority: about a second of work.
 pub(super) const WAITING: usize = 32;
 
-/// Whose password it is.
+/// Whether a job is for a known client, which is served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Standing {
-    /// Somebody who is logged in, or has been from where he is.
+    /// The client is logged in, or has logged in from this address before.
     Known,
     Stranger,
 }
 
-/// The queue of all threads.
+/// The queue that all hashing threads share.
 #[derive(Debug)]
 pub(super) struct Turns<J> {
     waiting: Mutex<Waiting<J>>,
@@ -40,7 +40,7 @@ impl<J> Turns<J> {
         Self { waiting: Mutex::new(waiting), changed: Condvar::new() }
     }
 
-    /// Whether there was a place.
+    /// Returns false if the queue is full.
     pub(super) fn give(&self, job: J, standing: Standing) -> bool {
         let mut waiting = self.lock();
         let queue = match standing {
@@ -52,12 +52,13 @@ impl<J> Turns<J> {
         }
         queue.push_back(job);
         drop(waiting);
-        // All: one that rests leaves a stranger's to another.
+        // Wake all threads, because a paused thread leaves an unknown client's job to another.
         self.changed.notify_all();
         true
     }
 
-    /// The next one for a thread that rests until then. Nothing when there will be no more.
+    /// Blocks until a job is available, skipping unknown clients before `paused_until`. `None` once the queue is
+    /// closed.
     pub(super) fn next(&self, rests_until: Instant) -> Option<(J, Standing)> {
         let mut waiting = self.lock();
         loop {
@@ -78,7 +79,7 @@ impl<J> Turns<J> {
         }
     }
 
-    /// Has the threads end.
+    /// Stops the threads.
     pub(super) fn end(&self) {
         self.lock().ended = true;
         self.changed.notify_all();

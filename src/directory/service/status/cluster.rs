@@ -1,4 +1,4 @@
-//! The directory nodes, as this one sees them.
+//! The status of the directory nodes, as this node sees it.
 
 use crate::error::{ApiError, ApiResult};
 use crate::node::Node;
@@ -9,10 +9,10 @@ use ringmaster_protocol::api::{self, Cluster, NodeInfo, NodeRole, NodeRoom};
 use ringmaster_protocol::problem::Code;
 
 impl Caller {
-    /// The cluster, without a round: this is what one looks at when there is no leader.
+    /// The cluster's status from the local state, so that it is available without a leader.
     ///
     /// # Errors
-    /// When this node does not know the caller.
+    /// When the credentials are invalid in this node's state.
     pub async fn cluster(&self) -> ApiResult<Cluster> {
         self.known_here().await?;
         let (node, status) = (self.node(), self.node().handle().status());
@@ -71,10 +71,11 @@ fn role(status: &Status, member: &MemberStatus) -> NodeRole {
 }
 
 impl Node {
-    /// Whether this node can serve: it knows a leader, has applied what was there when it started, and its disk takes writes.
+    /// Checks that this node can serve: it has a leader and the data key, has caught up since its start, and its disk
+    /// accepts writes.
     ///
     /// # Errors
-    /// Why it cannot.
+    /// When the node is not ready, with the reason.
     pub fn is_ready(&self) -> ApiResult<()> {
         if self.is_stopping() {
             return Err(ApiError::new(Code::NoLeader, "the node is stopping: use another node"));

@@ -23,7 +23,7 @@ impl Caller {
     /// The cluster's health as this node sees it. It needs no leader.
     ///
     /// # Errors
-    /// When this node does not know the caller.
+    /// When the credentials are invalid in this node's state.
     pub async fn health(&self) -> ApiResult<ClusterHealth> {
         self.known_here().await?;
         self.node().health().await
@@ -85,9 +85,9 @@ struct Directory {
     voters: usize,
     /// Voters that respond.
     reachable: usize,
-    /// Voters that respond and take part.
+    /// Voters that respond and report no fault.
     working: usize,
-    /// The ids of all members that do not, each with the fault that it reports.
+    /// The ids of unreachable or faulty members, each with the fault that it reports.
     failed: Vec<(u64, Option<String>)>,
     slow_disks: Option<String>,
 }
@@ -219,7 +219,7 @@ fn fewest_machines(facts: &Facts) -> usize {
     facts.redundancy.weakest.machines.saturating_sub(Margin::of_copies(silent).machines)
 }
 
-/// What would make a cluster safer although nothing has failed.
+/// Recommendations that would make the cluster safer although nothing has failed.
 fn improvements(facts: &Facts) -> Vec<String> {
     let Facts { directory, ring, .. } = facts;
     let machines = ring.machines(Server::is_serving);

@@ -1,4 +1,4 @@
-//! What holds up an operator's order that was taken: in the answer to it, and in the status until it is done.
+//! Explains why an accepted drain or policy change is blocked, for its response and for status reports.
 
 use crate::node::Node;
 use ringmaster_domain::ServerId;
@@ -9,7 +9,7 @@ use ringmaster_domain::rows::{Server, ServerState};
 const MIB: u64 = 1024 * 1024;
 
 impl Node {
-    /// Why the copies on a server that is down or is to be emptied cannot be made elsewhere now, with what to do.
+    /// Why the copies of a down or draining server cannot be recreated elsewhere now, with advice.
     pub(crate) fn emptying_held_up(&self, ring: &Ring, server: &Server) -> Option<String> {
         let waits = self.handle().cluster_time() < self.settings.patience.short_until(server);
         let away = server.state == ServerState::Down && !waits;
@@ -20,7 +20,7 @@ impl Node {
         self.copies_held_up(ring, Some(server.server_id)).or_else(|| too_few_machines(ring, server)).or_else(|| {
             let others = self.able(ring, Some(server.server_id));
             let room = others.iter().map(|other| self.servers.last(other.server_id).map(|heartbeat| heartbeat.free));
-            // One that has not told lately may have room for all of it.
+            // A server without a recent heartbeat may have enough space, so report nothing.
             let room = room.sum::<Option<u64>>()?;
             (room < server.bytes).then(|| {
                 let (room, bytes) = (room / MIB, server.bytes.div_ceil(MIB));
@@ -32,8 +32,8 @@ impl Node {
         })
     }
 
-    /// Why files cannot have as many copies as the policy asks for, with what to do. `without` a server, whose copies are
-    /// to be elsewhere.
+    /// Why files cannot have the number of copies that the policy requires, with advice. The server `without` is not
+    /// counted.
     pub(crate) fn copies_held_up(&self, ring: &Ring, without: Option<ServerId>) -> Option<String> {
         let (able, copies) = (self.able(ring, without).len(), ring.copies);
         if able >= usize::try_from(copies).unwrap_or(usize::MAX) {

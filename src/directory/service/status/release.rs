@@ -50,7 +50,7 @@ impl Node {
         Ok(blockers)
     }
 
-    /// Those of the `empty` servers that must be kept, each with the reason. `empty` comes from a linearizable read.
+    /// The servers in `empty` that must be kept, each with the reason. `empty` comes from a linearizable read.
     pub(crate) async fn release_blockers(&self, empty: Vec<ServerId>) -> ApiResult<BTreeMap<ServerId, &'static str>> {
         if empty.is_empty() {
             return Ok(BTreeMap::new());

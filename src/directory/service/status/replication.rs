@@ -1,4 +1,4 @@
-//! What lacks copies, how fast they are made, and how long it will take.
+//! The replication status: under-replicated data, the repair rate and the estimated time left.
 
 use crate::error::{ApiError, ApiResult};
 use crate::membership::peers::{PeerCall, PeerReply, ask_leader};
@@ -15,7 +15,7 @@ use ringmaster_protocol::cluster_health::MEASURING;
 
 impl Caller {
     /// # Errors
-    /// When the proof does not hold, or there is no leader.
+    /// When the credentials are invalid, or there is no leader.
     pub async fn replication(&self) -> ApiResult<Replication> {
         let (node, refusals) = (self.node(), self.node().servers.refusals());
         let measure = node.redundancy_query();

@@ -1,4 +1,4 @@
-//! The file servers.
+//! The status of the file servers.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use ringmaster_protocol::api::{self, Checking, Ring, ServerInfo, ServerState};
 
 impl Caller {
     /// # Errors
-    /// When the proof does not hold.
+    /// When the credentials are invalid.
     pub async fn ring(&self) -> ApiResult<RingReport> {
         let (ring, is_admin) = self.read(|store, caller| Ok((query::ring(store)?, caller.admin))).await?;
         let servers = self.node().server_infos(&ring).await?;
@@ -100,7 +100,7 @@ fn is_drained(server: &Server) -> bool {
     server.is_drained() && server.is_empty()
 }
 
-/// A server's replicated state; suspicion is added by whoever shows it.
+/// A server's replicated state, without this node's suspicion.
 pub(crate) fn state(server: &Server) -> ServerState {
     match server.state {
         rows::ServerState::Up => ServerState::Up,
@@ -109,7 +109,7 @@ pub(crate) fn state(server: &Server) -> ServerState {
     }
 }
 
-/// Who backs a server up; nobody where it is alone, or not in the ring.
+/// The server that holds this server's second copies; `None` if this one is alone or not in the ring.
 fn successor(ring: &query::Ring, server: &Server) -> Option<ServerId> {
     let at = ring.order.iter().position(|id| *id == server.server_id)?;
     let behind = ring.order.iter().copied().cycle().skip(at + 1).take(ring.order.len() - 1);

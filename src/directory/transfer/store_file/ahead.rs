@@ -25,7 +25,7 @@ const MAX_WAIT: Duration = Duration::from_secs(20);
 /// The earlier extents may arrive at other nodes, so the local index is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// What a request states about its extent.
+/// The position and initial hash state that a request declares for its extent.
 #[derive(Clone, Copy, Debug)]
 pub struct ExtentAhead {
     pub offset: u64,

@@ -1,4 +1,4 @@
-//! One blob: places for it, its bytes onto their disks, and the log entry that names it.
+//! Places one blob, writes it to its file servers, and commits the log entry that references it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,30 +27,30 @@ use ringmaster_domain::{CopyAt, ReadStore, command, query};
 use ringmaster_platform::hashing::Md5Hasher;
 use ringmaster_platform::task;
 
-/// How often a commit whose receipts were refused is mended and tried again, before the client is asked to.
+/// The most commits with stale receipts, each followed by a repair of the copies, before the client must retry.
 const COMMIT_ATTEMPTS: u32 = 4;
-/// What a write waits beyond `detection.dead_after` for the verdict on a file server that went away: a consultation
-/// takes two seconds at the most, and may have to be repeated.
+/// How long beyond `detection.dead_after` a write waits for a failed server to be declared down. A poll of the nodes
+/// takes up to two seconds, and may be repeated.
 const VERDICT: Duration = Duration::from_secs(5);
 
-/// The file servers that refused this write for want of room.
+/// The file servers that rejected this write for lack of space.
 pub(super) type NoRoom = BTreeSet<ServerId>;
 
-/// What is known of a run of bytes before it has come.
+/// The declared properties and the limits of a blob to write.
 pub(crate) struct Order {
     pub(crate) length: Option<u64>,
-    /// How many bytes may come, as far as that is known: it says where there is room for them.
+    /// An upper bound on the size, if known. Placement uses it.
     pub(crate) at_most: Option<u64>,
     pub(crate) max_bytes: u64,
-    /// How many the file may have that it is a part of.
+    /// The size limit of the whole file, for error messages.
     pub(crate) limit: u64,
-    /// What it must hash to, where the client said so.
+    /// The expected SHA-256, if the client sent one.
     pub(crate) digest: Option<Sha256>,
-    /// How far the hash of the whole has come, where it is a part of one.
+    /// The file's hash state before this blob, if the blob is an extent of a larger file.
     pub(crate) whole: Option<HashState>,
 }
 
-/// A run of bytes on the disks of file servers.
+/// A blob that is stored on file servers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Blob {
     pub(crate) blob_id: BlobId,
@@ -69,10 +69,10 @@ pub(super) struct Unstored {
     kept: Option<Vec<Bytes>>,
 }
 
-/// A blob that no log entry names yet.
+/// A durable blob that no log entry references yet.
 pub(crate) struct Brought {
     pub(crate) blob: Blob,
-    /// How far the hash of the whole has come with it.
+    /// The file's hash state after this blob.
     pub(crate) whole: Option<HashState>,
     copies: Vec<StoredCopy>,
     wanted: usize,
@@ -80,19 +80,19 @@ pub(crate) struct Brought {
     placed: Placed,
 }
 
-/// Brings blobs in.
+/// Writes blobs to file servers and commits them.
 #[derive(Clone, Copy)]
 pub(crate) struct BlobWriter<'a> {
     pub(crate) node: &'a App,
 }
 
 impl BlobWriter<'_> {
-    /// Stores what `body` gives until its end. No log entry names it: it is to be committed, or discarded.
+    /// Stores all of `body`. The caller must commit or discard the result.
     pub(crate) async fn bring(&self, order: Order, body: UploadBody<'_>) -> ApiResult<Brought> {
         self.store(self.send(order, None, body).await?).await
     }
 
-    /// The first half of [`Self::bring`]: sends the body, and also adds it to `md5`.
+    /// The first half of [`Self::write_blob`]: sends the body, and also adds it to `md5`.
     pub(super) async fn send(&self, order: Order, md5: Option<Md5Hasher>, body: UploadBody<'_>) -> ApiResult<Unstored> {
         self.send_avoiding(Vec::new(), order, md5, body).await
     }
@@ -146,7 +146,7 @@ impl BlobWriter<'_> {
         })
     }
 
-    /// The second half of [`Self::bring`]: makes the copies durable.
+    /// The second half of [`Self::write_blob`]: makes the copies durable.
     pub(super) async fn store(&self, mut unstored: Unstored) -> ApiResult<Brought> {
         let (placed, uploaded) = loop {
             let Unstored { sent, order, placed, mut failed, kept } = unstored;
@@ -168,7 +168,7 @@ impl BlobWriter<'_> {
         Ok(Brought { blob, whole: uploaded.whole, copies, wanted, no_room, placed })
     }
 
-    /// Whether there are servers that an upload can still be tried on. There are fewer with each attempt.
+    /// Whether a usable server remains outside `failed`, which grows with each attempt.
     async fn others_than(&self, failed: &[ServerId]) -> bool {
         let ring = self.node.handle().read_local(|store| query::ring(store)).await;
         ring.is_ok_and(|ring| {
@@ -179,8 +179,8 @@ impl BlobWriter<'_> {
         })
     }
 
-    /// One log entry names the blob. Where it finds that a receipt no longer holds, or that more copies can be made, the
-    /// copies are mended, and the entry is proposed again under the same operation.
+    /// Commits the blob in one log entry. If a receipt is stale or more copies are possible, repairs the copies and
+    /// proposes again under the same operation.
     pub(crate) async fn commit(
         &self,
         brought: Brought,
@@ -190,7 +190,8 @@ impl BlobWriter<'_> {
         let mut received_at = placed.cluster_time;
         let until = Instant::now() + self.node.settings.dead_after + VERDICT;
         if copies.len() < wanted {
-            // An entry with too few copies would be refused; no entry has named these yet, so they can be deleted.
+            // An entry with too few copies would be rejected. No proposal references these yet, so they can be deleted
+            // on failure.
             let given = copies.clone();
             let mended = self.mended(&blob, copies, &mut no_room, until).await;
             (copies, received_at) = mended.inspect_err(|_| self.node.discard_copies(blob.blob_id, given))?;
@@ -224,20 +225,20 @@ impl BlobWriter<'_> {
         Err(servers_changed().because(last))
     }
 
-    /// Deletes what nothing named, nor ever will.
+    /// Deletes a blob that was never proposed.
     pub(crate) fn discard(&self, brought: Brought) {
         self.node.discard_copies(brought.blob.blob_id, brought.copies);
     }
 
     /// Frees the copies of a refused commit, so that they do not become orphans. Best effort.
     ///
-    /// After a final rejection no late repeat of the proposal can name them, but an earlier attempt whose response was lost
-    /// may have. After any other rejection a repeat can still succeed, so the log has to order the two.
+    /// After a final rejection no late retry of the proposal can reference them, but an earlier attempt whose response
+    /// was lost may have. After any other rejection a retry can still succeed, so the log has to order the two.
     fn release_refused(&self, blob: &Blob, copies: &[StoredCopy], rejection: &Rejection) {
         if rejection.kind.is_final() { self.discard_if_unused(blob, copies) } else { self.condemn(blob, copies) }
     }
 
-    /// Lists those of the copies as garbage that no record names.
+    /// Marks the copies as garbage, except those that a record references.
     fn condemn(&self, blob: &Blob, copies: &[StoredCopy]) {
         let (node, blob_id) = (self.node.clone(), blob.blob_id);
         let at = |copy: &StoredCopy| CopyAt { server_id: copy.server_id, blob_id, copy_id: copy.copy_id };
@@ -253,7 +254,7 @@ impl BlobWriter<'_> {
         });
     }
 
-    /// Deletes copies that a proposal has named, once a quorum has confirmed that no record does.
+    /// Deletes proposed copies once a quorum has confirmed that no record references them.
     fn discard_if_unused(&self, blob: &Blob, copies: &[StoredCopy]) {
         let (node, blob_id, copies) = (self.node.clone(), blob.blob_id, copies.to_vec());
         task::spawn(async move {
@@ -270,7 +271,7 @@ impl BlobWriter<'_> {
         });
     }
 
-    /// The same, where the operation had taken effect before with the bytes of an earlier attempt.
+    /// Deletes the copies if the operation had already taken effect with an earlier attempt's blob.
     fn discard_if_repeated(&self, blob: &Blob, copies: &[StoredCopy], outcome: &Outcome) {
         let repeated = match outcome {
             Outcome::Stat(stat) => {
@@ -286,8 +287,9 @@ impl BlobWriter<'_> {
         }
     }
 
-    /// The same for an outcome that names no blob. The lack of a reference is not enough here: a later patch may already have
-    /// released the blob, whose copies then linger as garbage for running reads and backups.
+    /// Deletes the copies if the index has no trace of them, for an outcome that names no blob. A missing reference is
+    /// not enough: a later patch may have released the blob, whose copies then linger as garbage for running reads and
+    /// backups.
     fn discard_if_unrecorded(&self, blob: &Blob, copies: &[StoredCopy]) {
         let (node, blob, copies) = (self.node.clone(), *blob, copies.to_vec());
         let at = |copy: &StoredCopy| CopyAt { server_id: copy.server_id, blob_id: blob.blob_id, copy_id: copy.copy_id };
@@ -324,7 +326,7 @@ impl Node {
         targets.iter().map(|address| (address.clone(), CopyId(self.clock.random_u128()))).collect()
     }
 
-    /// Deletes copies that no record names nor ever will. Best effort; what stays is found by inventory.
+    /// Deletes copies that no record will ever reference. Best effort; the inventory finds any that remain.
     fn discard_copies(&self, blob_id: BlobId, copies: Vec<StoredCopy>) {
         let (blobs, handle) = (self.blobs.clone(), self.handle().clone());
         task::spawn(async move {
@@ -341,8 +343,8 @@ impl Node {
         }
     }
 
-    /// What a failed call says about its server: one that cannot be reached is suspect at once, and one whose disk refuses
-    /// is passed by.
+    /// Updates a server's health after a failed call: an unreachable server becomes suspect, and an unwritable one gets
+    /// no new data.
     pub(crate) fn note_blob_error(&self, error: &BlobError) {
         match error {
             BlobError::Unreachable { server_id, cause } => self.servers.suspect(*server_id, cause),

@@ -1,4 +1,4 @@
-//! The copies of a write between its upload and its commit: what went missing is made anew, or waited for.
+//! Between an upload and its commit, replaces lost copies or waits for their servers.
 
 use std::time::Duration;
 
@@ -16,12 +16,12 @@ use ringmaster_domain::rows::{Server, ServerState};
 use ringmaster_domain::{ClusterTime, ServerId};
 use ringmaster_protocol::problem::Code;
 
-/// How often is looked whether a missing server is back or was declared down.
+/// How often to check whether an unresponsive server has returned or was declared down.
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
 
 impl BlobWriter<'_> {
-    /// The copies, with those that were lost on the way made anew, server to server, on the ring successors of the first
-    /// that is left.
+    /// Returns the uploaded copies, plus replacements for the lost ones. These are copied server to server, to the ring
+    /// successors of the first survivor.
     pub(super) async fn whole(&self, uploaded: &Uploaded, wanted: usize, no_room: &mut NoRoom) -> Vec<StoredCopy> {
         let mut copies = uploaded.copies.clone();
         if copies.len() >= wanted {
@@ -50,11 +50,11 @@ impl BlobWriter<'_> {
         copies
     }
 
-    /// The copies as a commit can name them, and the cluster time at which they were seen: those that are still there,
-    /// and others for those that are not. Waits until `until` for servers that are neither back nor declared down.
+    /// Returns enough surviving and new copies for a commit, and the cluster time at which they were checked. Waits
+    /// until `deadline` for servers that neither respond nor are declared down.
     ///
     /// # Errors
-    /// When no copy is left, when nobody has room for another, and when the wait was in vain.
+    /// When no copy is left, space or machines are lacking, or the deadline passes.
     pub(super) async fn mended(
         &self,
         blob: &Blob,
@@ -92,13 +92,13 @@ impl BlobWriter<'_> {
             }
             self.node.servers.wake();
             tokio::time::sleep(LOOK_AGAIN).await;
-            // What this node has applied is enough: if it lags behind, the wait is so much longer.
+            // The local state suffices: lag only prolongs the wait.
             ring = self.node.handle().read_local(|store| query::ring(store)).await?;
         }
     }
 
-    /// The copies that their servers still hold, under those servers' present epochs; and new ones for the others.
-    /// As many as the state asks for by now: a server may have come since the write was placed.
+    /// Fresh receipts for the surviving copies, plus new copies up to the number now required, since a server may have
+    /// joined after placement.
     async fn renewed(
         &self,
         blob: &Blob,
@@ -109,7 +109,7 @@ impl BlobWriter<'_> {
         let (mut held, mut servers) = (Vec::new(), Vec::new());
         for copy in &copies {
             let Some(server) = ring.servers.iter().find(|server| server.server_id == copy.server_id) else { continue };
-            // A copy on a server that is down would be refused, even where its bytes can be had.
+            // The commit rejects a copy on a down server, even if it is readable.
             if !server.is_serving() {
                 continue;
             }
@@ -144,7 +144,7 @@ impl BlobWriter<'_> {
         if copies.is_empty() { Err(no_copy_left()) } else { Ok(copies) }
     }
 
-    /// What a failed call says about its server.
+    /// Records a failed call in `full_servers` and in the server's health.
     pub(super) fn note(&self, error: &BlobError, no_room: &mut NoRoom) {
         if let BlobError::Full { server_id } = error {
             no_room.insert(*server_id);
@@ -158,12 +158,12 @@ fn no_copy_left() -> ApiError {
     ApiError::new(Code::NoFileServer, detail)
 }
 
-/// What keeps copies from being enough.
+/// Why a write has too few copies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lack {
-    /// A server that should take one does not answer, and is not declared down.
+    /// A server that should take a copy does not respond, but is not declared down.
     Verdict,
-    /// Every server that could take one has no room.
+    /// Every server that could take a copy is full.
     Room,
     /// The copies are on fewer machines than `min_copies` requires, and waiting cannot change that.
     Machines,

@@ -1,4 +1,4 @@
-//! Why bytes were not stored, for the client.
+//! The client-facing errors of failed writes.
 
 use crate::error::ApiError;
 use crate::transfer::upload::UploadError;
@@ -22,7 +22,7 @@ pub(crate) fn too_large(max_bytes: u64) -> ApiError {
     )
 }
 
-/// A body that did not say how long it is was longer than there is room for.
+/// A body of undeclared length exceeded the remaining quota.
 pub(crate) fn over_quota(room: u64) -> ApiError {
     ApiError::new(
         Code::QuotaExceeded,

@@ -1,14 +1,13 @@
-//! An upload in several extents: each is brought in and named by itself, and one more entry names the whole.
+//! Uploads of several extents. Each extent is stored and committed separately, and a final entry creates the file.
 //!
 //! ```text
-//! BeginUpload → (bring an extent → AddExtents)… → look whether each extent has its copies → FinishUpload
+//! BeginUpload → (store an extent → AddExtents)… → check the copies of all extents → FinishUpload
 //! ```
 //!
-//! What one extent has cost is never lost: another node can go on behind it, since the log has the state of the hash as
-//! well. Hours may lie between the first extent and the last, and file servers die meanwhile. So before the whole is named,
-//! all extents are looked at, and those that are short of copies are waited for: the replication job mends them as those of
-//! any file. Where it waits for a server that is down, so does the file, and not its sender. `FinishUpload` says as of which
-//! loss of copies the node has looked, and is refused where there was another one since.
+//! The log also holds the hash state, so another node can resume after any extent. File servers can fail during an
+//! upload of hours, so all extents are checked before the final entry, with a wait for the repair of under-replicated
+//! ones. The client does not wait for a server in its grace period. `FinishUpload` carries the loss counter that the
+//! check saw, and is rejected if copies were lost since.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,18 +30,16 @@ use ringmaster_domain::{ContentId, Fault, Outcome, ReadStore, RejectionKind, Sha
 use ringmaster_platform::task;
 use ringmaster_protocol::problem::Code;
 
-/// How often extents are looked at anew, because file servers changed between the look and the entry.
+/// The most attempts when file servers change between the check and `FinishUpload`.
 const LOOKS: u32 = 10;
-/// In so many of these, extents that are short of copies are waited for; after that they are owed.
+/// This many attempts wait for under-replicated extents; later ones leave them pending repair.
 const PATIENT_LOOKS: u32 = 3;
-/// For how long, in each.
+/// The longest wait for repairs in one attempt.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How often is looked meanwhile.
 const LOOK_AGAIN: Duration = Duration::from_millis(250);
-/// Extents that one read looks at.
+/// Extents checked per read.
 const PAGE: usize = 256;
 
-/// What is known of an upload when it begins.
 pub(crate) struct Begin {
     pub(crate) upload_id: ContentId,
     pub(crate) content_type: String,
@@ -68,23 +65,23 @@ pub(super) async fn begin_upload(node: &App, actor: &Actor, begin: Begin) -> Api
     Ok(node.handle().read(move |store| query::upload(store, user, upload_id)).await??)
 }
 
-/// An upload of which this node receives the next extents.
+/// An open upload to which this node appends extents.
 pub(crate) struct Sending {
     node: App,
     actor: Actor,
     upload_id: ContentId,
-    /// How many bytes its extents have.
+    /// The total size of the committed extents.
     size: u64,
-    /// How many came behind them.
+    /// The bytes stored after the last extent.
     tail: u64,
     hash: HashState,
-    /// The size of the whole, where the next entry has to say it.
+    /// The file's total size, if the next entry must record it.
     length: Option<u64>,
     guard: Option<GiveUp>,
 }
 
 impl Sending {
-    /// The upload as a read has found it.
+    /// Resumes from the upload's stored state.
     pub(crate) fn of(node: &App, actor: Actor, found: &UploadStat) -> Self {
         Self {
             node: node.clone(),
@@ -98,12 +95,12 @@ impl Sending {
         }
     }
 
-    /// The size of the whole is known now.
+    /// Sets the file's total size.
     pub(crate) const fn tell_length(&mut self, length: u64) {
         self.length = Some(length);
     }
 
-    /// From now on it ends with its request, unless it was finished.
+    /// Aborts the upload when this is dropped, unless it was finished.
     pub(crate) fn give_up_when_dropped(&mut self) {
         self.guard =
             Some(GiveUp { handle: self.node.handle().clone(), user: self.actor.user, upload_id: self.upload_id });
@@ -114,12 +111,12 @@ impl Sending {
         self.size + self.tail
     }
 
-    /// How many bytes its extents have.
+    /// The total size of the committed extents.
     pub(crate) const fn size(&self) -> u64 {
         self.size
     }
 
-    /// Over all extents.
+    /// The hash state after the committed extents.
     pub(crate) const fn hash(&self) -> &HashState {
         &self.hash
     }
@@ -128,7 +125,7 @@ impl Sending {
         self.hash.digest().ok_or_else(|| ApiError::internal("cannot read the hash state of an upload"))
     }
 
-    /// Names the next extent, which has taken in the tail that was there. `tail` came behind it.
+    /// Commits the next extent, which includes the previous tail. `tail` is the data received after it.
     pub(crate) async fn add(&mut self, brought: Brought, tail: Vec<u8>) -> ApiResult<()> {
         let hash = brought.whole.clone().unwrap_or_else(|| self.hash.clone());
         let size = brought.blob.size;
@@ -151,7 +148,7 @@ impl Sending {
         Ok(())
     }
 
-    /// Keeps what came and is too little for an extent, with what was kept before.
+    /// Stores data that is too short for an extent. `tail` includes the previous tail.
     pub(crate) async fn keep_tail(&mut self, tail: Vec<u8>) -> ApiResult<()> {
         let left = tail.len() as u64;
         let command = command::AddExtents {
@@ -169,17 +166,18 @@ impl Sending {
         Ok(())
     }
 
-    /// Names the whole, which makes a file of it.
+    /// Commits the upload as a file.
     ///
     /// # Errors
-    /// Where an extent has no copy that counts, or is on fewer machines than `min_copies`: the upload is kept, and can be finished when a file server is back.
+    /// When an extent has no valid copy, or is on fewer machines than `min_copies`. The upload is kept, and can be
+    /// finished when a file server is back.
     pub(crate) async fn finish(&self, purpose: Option<Purpose>, last: Last) -> ApiResult<Outcome> {
         let of = (self.size, Some(self.digest()?));
         finish_content(&self.node, &self.actor, self.upload_id, of, purpose, last).await
     }
 }
 
-/// Names the whole of an upload, which makes a file of it: so many bytes, and their digest where they came in order.
+/// Commits an upload as a file of `size` bytes. `sha256` is known only if the data arrived in order.
 pub(super) async fn finish_content(
     node: &App,
     actor: &Actor,
@@ -202,8 +200,7 @@ pub(super) async fn finish_content(
     Err(super::errors::servers_changed())
 }
 
-/// Looks whether each extent has copies that count, and waits for those that are short of them where `patient`. Answers with
-/// the loss of copies as of which it has looked.
+/// Checks that every extent has valid copies, optionally waiting for repairs. Returns the loss counter as of the check.
 async fn look(node: &App, id: ContentId, patient: bool) -> ApiResult<u64> {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -251,13 +248,13 @@ fn too_few_machines() -> ApiError {
     )
 }
 
-/// What a look at some extents has found.
+/// The result of checking one page of extents.
 struct Page {
-    /// Where one begins of which no copy counts.
+    /// The offset of the first extent without a valid copy.
     lost: Option<u64>,
-    /// One has fewer copies than can be had, and none of its copies is about to be back.
+    /// An extent has fewer copies than possible, and none is expected back soon.
     short: bool,
-    /// The copies of one that count are on fewer machines than `min_copies` requires.
+    /// An extent's valid copies are on fewer machines than `min_copies` requires.
     below_minimum: bool,
     next: Option<u64>,
 }
@@ -276,8 +273,8 @@ impl Page {
     }
 }
 
-/// Gives an upload up when its request ends. It has no effect on one that was finished. The node does this on its own
-/// behalf, because the request may have ended with its session or key.
+/// Aborts an unfinished upload when its request ends. The node proposes this on its own behalf, because the request's
+/// session or key may have ended.
 struct GiveUp {
     handle: Handle,
     user: UserId,

@@ -1,13 +1,13 @@
-//! Uploads in parts, for whichever door they come through: each part is stored by itself, in any order and at any node, and
-//! a list of them becomes a file.
+//! Multipart uploads for all APIs. Parts are stored independently, in any order and at any node, and a list of them
+//! becomes a file.
 //!
 //! ```text
 //! BeginParts → (PutPart, or an upload of its own for a large one)… → judge the list → CompleteParts → AddPieces…
 //!                                                                      ↑ a part came │  → look as `extents` does → FinishUpload
 //! ```
 //!
-//! Two nodes may complete one upload with one list at once, and a leader may go in the middle: each command may come twice,
-//! and whoever finds that the upload has come to its end asks what became of it.
+//! Two nodes may complete an upload with the same list concurrently, and the leader may change midway. Every command is
+//! therefore idempotent, and a node that finds the upload ended looks up its outcome.
 
 use parking_lot::Mutex;
 
@@ -29,10 +29,10 @@ use ringmaster_domain::{Command, ContentId, Outcome, Rejection, RejectionKind, S
 use ringmaster_platform::hashing::Hasher;
 use ringmaster_protocol::problem::Code;
 
-/// How often a list is judged anew, because a part came meanwhile or somebody else has completed the upload.
+/// The most validations of a list, when parts arrive meanwhile or another request completes the upload.
 const ROUNDS: u32 = 10;
 
-/// A part as a client names it.
+/// A part's number and digest, as the client lists them.
 pub(crate) type Listed = (u32, PartDigest);
 
 /// A part that was stored.
@@ -42,19 +42,19 @@ pub struct StoredPart {
     pub sha256: Sha256,
 }
 
-/// Where a part goes, and what is known of it before its bytes have come.
+/// The identity of a part, and its declared properties.
 pub(crate) struct NewPart {
     pub upload_id: ContentId,
     pub number: u32,
     pub length: Option<u64>,
     pub digest: Option<Sha256>,
-    /// How many bytes its user has room for, as `precheck_part` has said.
+    /// The user's remaining quota in bytes, from `precheck_part`.
     pub(crate) room: u64,
     pub(crate) verify: Option<Verify>,
 }
 
-/// Stores a part, in place of one of that number, with the digests that `said` tells when its last byte has come. What becomes
-/// of it is known again by sending it again.
+/// Stores a part, replacing any part of the same number. `attributes` supplies its digests after the last byte. If the
+/// outcome is unknown, send the part again.
 pub(crate) async fn put_part(
     node: &App,
     actor: Actor,
@@ -71,7 +71,7 @@ pub(crate) async fn put_part(
         length,
         at_most: length,
         max_bytes: max_bytes.min(room),
-        // The upload has one.
+        // The content type belongs to the upload, not to its parts.
         content_type: String::new(),
         digest,
         verify,
@@ -90,7 +90,7 @@ pub(crate) async fn put_part(
     }
 }
 
-/// What makes a list of parts this list.
+/// A digest that identifies a list of parts.
 fn digest_of(list: &[Listed]) -> Sha256 {
     let mut hash = Hasher::new();
     for (number, digest) in list {
@@ -106,12 +106,13 @@ fn digest_of(list: &[Listed]) -> Sha256 {
     hash.finish()
 }
 
-/// Makes a file of the parts of a list. The same list goes on with what was begun, and hears what became of it for as long as
-/// outcomes are remembered. `purpose` says what it becomes, where that is not what it was begun for, and `attributes` what is
-/// known of the whole by its parts. `last` is called for each attempt at the commit.
+/// Assembles the listed parts into a file. A retry with the same list resumes, or returns the outcome while that is
+/// retained. `purpose` overrides the original target, and `attributes` are those derived from the parts.
+/// `commit_fields` is called for each commit attempt.
 ///
 /// # Errors
-/// Whatever is refused keeps the parts: another list may do before the first was taken, and the same one afterwards.
+/// When the list or the target is rejected. The parts are kept, and the list may be changed until one has been
+/// accepted.
 pub(crate) async fn complete_parts(
     node: &App,
     actor: Actor,
@@ -142,7 +143,7 @@ struct Completion<'a> {
 }
 
 impl Completion<'_> {
-    /// Nothing where the upload is not as it was: look again.
+    /// `None` if the upload has changed, and another attempt is needed.
     async fn round(&self) -> ApiResult<Option<Stat>> {
         let judged = match self.look().await? {
             Looked::File(stat) => return Ok(Some(*stat)),
@@ -162,7 +163,7 @@ impl Completion<'_> {
         {
             Ok(Outcome::Stat(stat)) => Ok(Some(*stat)),
             Ok(other) => Err(ApiError::internal(format!("unexpected outcome of finishing an upload: {other:?}"))),
-            // The next look tells.
+            // The next attempt reads the outcome.
             Err(error) if error.code == Code::OutcomeUnknown => Ok(None),
             Err(error) if error.code == Code::NotFound && self.has_ended().await? => Ok(None),
             Err(error) => Err(error),
@@ -182,7 +183,7 @@ impl Completion<'_> {
         }
     }
 
-    /// Whether the upload is there no more.
+    /// Whether the upload no longer exists.
     async fn has_ended(&self) -> ApiResult<bool> {
         let (user, id) = (self.actor.user, self.upload_id);
         Ok(self.node.handle().read(move |store| query::upload_in_parts(store, user, id)).await?.is_err())
@@ -192,7 +193,7 @@ impl Completion<'_> {
         Ok(self.node.handle().propose(self.actor.proposal(operation, command)).await?)
     }
 
-    /// Nothing where the list has to be judged anew.
+    /// Proposes `CompleteParts`. `None` if the list must be validated again.
     async fn mark(&self, judged: &Judged) -> ApiResult<Option<()>> {
         let command = command::CompleteParts {
             user: self.actor.user,
@@ -213,7 +214,7 @@ impl Completion<'_> {
         }
     }
 
-    /// Nothing where somebody else has finished meanwhile.
+    /// Adds the parts to the content, in batches. `None` if another request has ended the upload.
     async fn put_together(&self, judged: &Judged) -> ApiResult<Option<()>> {
         let mut left = &judged.left[..];
         loop {
@@ -243,7 +244,7 @@ impl Completion<'_> {
 }
 
 enum Looked {
-    /// It was completed before.
+    /// The upload was already completed as this file.
     File(Box<Stat>),
     Judged(Judged),
 }

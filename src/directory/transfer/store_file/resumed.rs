@@ -1,5 +1,4 @@
-//! An upload that its client sends in as many requests as it likes. What came before one broke off is kept, and the next one
-//! goes on behind it, at whichever node.
+//! Appends one request to a resumable upload. Data received before an interruption is kept, and any node can resume.
 
 use std::task::Poll;
 
@@ -23,20 +22,20 @@ use ringmaster_domain::Outcome;
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_protocol::problem::Code;
 
-/// What a request has brought an upload to.
+/// The state of an upload after one request.
 pub(crate) struct Received {
     /// The next byte to be sent.
     pub offset: u64,
-    /// What the upload has become, where it was whole.
+    /// The outcome of the commit, if the upload is now complete.
     pub finished: Option<Outcome>,
 }
 
-/// Takes the next bytes of an upload, and finishes it with the last one. `length` is the size of the whole, where it is
-/// known; the client may have told it just now. `last` is called after the last byte.
+/// Appends the body, and commits the file after its last byte, calling `commit_fields` then. `length` is the total size
+/// if known, possibly first declared in this request.
 ///
 /// # Errors
-/// Where the body broke off, what came of it is kept first. A whole upload that is refused stays: it can be finished as
-/// something else.
+/// When the body is interrupted, after storing the data received. If the commit is rejected, the upload stays and can
+/// be finished with another target.
 pub(crate) async fn receive(
     node: &App,
     actor: Actor,
@@ -149,7 +148,7 @@ impl ExtentSource for ResumedExtentSource<'_, '_> {
     }
 }
 
-/// Finishes a whole upload of no bytes, or of any that has all its bytes.
+/// Commits an upload that has all its bytes. An empty upload first gets an empty extent.
 pub(crate) async fn finish_empty(node: &App, actor: Actor, found: &UploadStat, last: Last) -> ApiResult<Outcome> {
     let mut sending = Sending::of(node, actor, found);
     if found.extents == 0 {
@@ -177,7 +176,7 @@ pub(super) fn overtaken(mut error: ApiError) -> ApiError {
     error
 }
 
-/// The body until its end, or until it broke off: then `broke` says why.
+/// Ends the stream at the first error, and stores its message in `interruption`.
 fn until_it_breaks<'a>(body: UploadBody<'a>, broke: &'a mut Option<String>) -> BoxStream<'a, Result<Bytes, String>> {
     Box::pin(stream::poll_fn(move |cx| match body.poll_next_unpin(cx) {
         Poll::Ready(Some(Err(cause))) => {

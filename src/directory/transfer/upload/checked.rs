@@ -1,4 +1,4 @@
-//! A body while it comes: held against what was said of it, hashed, and cut into pieces.
+//! Checks an arriving body against its declared length and digest, and splits it into pieces.
 
 use std::fmt::Display;
 
@@ -13,7 +13,7 @@ use ringmaster_domain::Sha256;
 pub(super) struct Checked<S> {
     pub(super) body: S,
     pub(super) digest: Digest,
-    /// What is left of the last frame.
+    /// The unread part of the last frame.
     pub(super) frame: Bytes,
     pub(super) size: u64,
     pub(super) length: Option<u64>,
@@ -26,7 +26,7 @@ where
     S: Stream<Item = Result<Bytes, E>> + Unpin,
     E: Display,
 {
-    /// The next piece, of [`PIECE`] bytes at most; nothing behind the last one.
+    /// The next piece, of at most [`PIECE_BYTES`]; `None` at the end.
     pub(super) async fn next(&mut self) -> Result<Option<Bytes>, UploadError> {
         while self.frame.is_empty() {
             let Some(frame) = self.body.next().await else { return Ok(None) };
@@ -44,7 +44,7 @@ where
         Ok(Some(piece))
     }
 
-    /// The size and the digest of a body that has ended and is what was said of it.
+    /// Checks the final length and digest, and returns them.
     pub(super) async fn end(self) -> Result<(u64, Hashed), UploadError> {
         if self.length.is_some_and(|length| self.size < length) {
             return Err(UploadError::ClientBroke("it is shorter than its Content-Length".to_owned()));

@@ -18,23 +18,23 @@ use ringmaster_platform::task;
 use ringmaster_protocol::batch::BatchedCopy;
 use ringmaster_protocol::blob::Digests;
 
-/// How many pieces a lane holds: with [`PIECE`](crate::transfer::digest::PIECE) 1 MiB. Enough to ride out a
-/// hiccup of a disk at full speed, little enough for hundreds of uploads at a time.
+/// Pieces per lane, 1 MiB at [`PIECE_BYTES`](crate::transfer::digest::PIECE_BYTES) each. That absorbs a short disk
+/// stall at full speed, and still allows hundreds of concurrent uploads.
 const BUFFER: usize = 8;
-/// A lane that has the whole body but was given up has so long to come to an end by itself, so that a copy which its
-/// server finishes in the meantime can be deleted. After that, the server's inventory finds it.
+/// How long an abandoned call with a complete body may run, so that the copy it stores can be deleted. After that, the
+/// server's inventory finds the copy.
 const WIND_UP: Duration = Duration::from_secs(30);
-/// A call that cannot succeed any more has so long to end by itself: the server reads why, and may say why.
+/// How long a call that can no longer succeed may run, so that the server sees the abort and can report an error.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-/// For how long the deletion of an abandoned copy is tried.
+/// The timeout for deleting an abandoned copy.
 const DELETE: Duration = Duration::from_secs(10);
 
 /// Why a lane did not take a piece.
 #[derive(Debug)]
 pub(super) enum SendError {
-    /// Its buffer was full all the time.
+    /// The buffer stayed full until the timeout.
     Stalled,
-    /// Its call has ended.
+    /// The call to the server has ended.
     Failed(BlobError),
 }
 
@@ -45,11 +45,11 @@ type Running = BoxFuture<'static, Result<CommandResult, JoinError>>;
 enum Call {
     /// A small body, which is not sent before it has passed its checks.
     Unsent(Running),
-    /// It ends where this is dropped.
+    /// Dropping the future aborts the call.
     Running(Running),
-    /// There is a copy that nobody has taken over yet.
+    /// A copy may exist, and the lane is still responsible for deleting it.
     Stored,
-    /// Nothing is left to do for it.
+    /// No cleanup is needed.
     Over,
 }
 
@@ -80,7 +80,7 @@ impl Lane {
         Self { to, copy_id, blobs: Arc::clone(blobs), blob_id, input: Some(Input { pieces, digests }), call }
     }
 
-    /// One that sends a small body as a whole, once its receipt is waited for: it needs no task.
+    /// A lane for a small, complete body. It needs no task: the body is sent when the receipt is awaited.
     pub(super) fn sending(blobs: &Arc<dyn Blobs>, to: ServerAddress, copy: BatchedCopy) -> Self {
         let (blob_id, copy_id) = (copy.blob_id, copy.copy_id);
         let call = Call::Unsent(blobs.put_small(&to, copy).map(Ok).boxed());
@@ -104,14 +104,14 @@ impl Lane {
         }
     }
 
-    /// Waits for room for the piece until `patience` is over.
+    /// Waits up to `max_wait` for buffer space for the piece.
     pub(super) async fn send(&mut self, piece: Bytes, patience: Duration) -> Result<(), SendError> {
         if let Some(input) = &self.input
             && timeout(patience, input.pieces.send(piece)).await.map_err(|_| SendError::Stalled)?.is_ok()
         {
             return Ok(());
         }
-        // The buffer's other end is gone, so the call has its answer, or is about to.
+        // The receiver was dropped, so the call has finished or is about to.
         let error = match self.receipt(LAST_WORDS).await {
             Err(error) => error,
             Ok(_) => self.unreachable("it sent a receipt before the end of the body"),
@@ -119,7 +119,7 @@ impl Lane {
         Err(SendError::Failed(error))
     }
 
-    /// The file server's answer, for which it has `patience` from now.
+    /// Waits up to `max_wait` for the file server's response.
     pub(super) async fn receipt(&mut self, patience: Duration) -> CommandResult {
         let Call::Running(call) = &mut self.call else { return Err(self.unreachable("it has already responded")) };
         match timeout(patience, call).await {
@@ -138,7 +138,7 @@ impl Lane {
         }
     }
 
-    /// A connection that breaks behind the last piece leaves open whether the copy is there.
+    /// If the connection fails after the last piece, the copy may or may not be stored.
     fn may_be_stored(&self, error: &BlobError) -> bool {
         self.input.is_none() && matches!(error, BlobError::Unreachable { .. })
     }
@@ -155,7 +155,7 @@ impl Lane {
 }
 
 impl Drop for Lane {
-    /// Aborts the call, and sees to it in the background that no copy stays behind.
+    /// Aborts the call, and deletes any stored copy in the background.
     fn drop(&mut self) {
         let whole = self.input.take().is_none();
         let call = std::mem::replace(&mut self.call, Call::Over);
@@ -169,7 +169,7 @@ impl Drop for Lane {
             {
                 return;
             }
-            // The lane's failure was logged where the upload dropped it; an upload that ended is its caller's to log.
+            // Log nothing here: `UploadLanes` logs a failed lane, and the caller logs a failed upload.
             let _ = timeout(DELETE, blobs.delete(&to, blob_id, copy_id)).await;
         });
     }
@@ -179,7 +179,7 @@ pub(super) fn unreachable_server(server_id: ServerId, cause: &str) -> BlobError 
     BlobError::Unreachable { server_id, cause: cause.to_owned() }
 }
 
-/// Waits for the end of a call that nobody wants any more. Says whether there may be a copy.
+/// Waits for an abandoned call to end. Returns whether a copy may have been stored.
 async fn wind_up(call: Running, whole: bool) -> bool {
     match timeout(if whole { WIND_UP } else { LAST_WORDS }, call).await {
         Ok(Ok(Ok(_))) => true,

@@ -1,4 +1,4 @@
-//! All targets of an upload together: what one fails at, the others go on with.
+//! All targets of an upload. When one fails, the others continue.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,17 +13,17 @@ use ringmaster_domain::{BlobId, CopyId, ServerId, Sha256};
 use ringmaster_protocol::batch::BatchedCopy;
 use ringmaster_protocol::blob::Digests;
 
-/// A target that takes nothing for so long while its buffer is full is dropped.
+/// A target is dropped if it accepts nothing for this long while its buffer is full.
 const STALL: Duration = Duration::from_secs(3);
-/// The last target left is given so much more: dropping it gains nothing but an earlier error, and where all stall at
-/// once, the cause is often one disk or one network that recovers.
+/// Extra time for the last target. Dropping it would only fail the upload sooner, and when all targets stall at once
+/// the cause is often a shared disk or network that recovers.
 const LAST_STALL: Duration = Duration::from_secs(7);
-/// A target that owes its receipt for so long after the end of the body is dropped.
+/// A target is dropped if it sends no receipt for this long after the end of the body.
 const RECEIPT: Duration = Duration::from_secs(10);
 
 pub(super) struct Lanes {
     blob_id: BlobId,
-    /// Those that are left, in the order of the targets. Never empty between calls.
+    /// The remaining lanes, in the order of the targets. Never empty between calls.
     open: Vec<Lane>,
     lost: Vec<(ServerId, BlobError)>,
 }
@@ -40,7 +40,7 @@ impl Lanes {
         Self::of(blob_id, targets.into_iter().map(open).collect())
     }
 
-    /// Sends a small body, which is whole and good.
+    /// Lanes for a small body that is complete and has passed its checks.
     pub(super) fn sending(
         blobs: &Arc<dyn Blobs>,
         targets: Vec<(ServerAddress, CopyId)>,
@@ -67,7 +67,7 @@ impl Lanes {
         self.settle(failed, piece).await
     }
 
-    /// Drops the targets that did not take the piece; if none took it, one that may yet is given more time.
+    /// Drops the targets that did not accept the piece. If none accepted it, one stalled target gets more time.
     async fn settle(&mut self, mut failed: Vec<Failed>, piece: Bytes) -> Result<(), UploadError> {
         let stalled = failed.iter().position(|(_, error)| matches!(error, SendError::Stalled));
         let spared = stalled.filter(|_| failed.len() == self.open.len()).map(|at| failed.remove(at).0);
@@ -138,7 +138,7 @@ impl Lanes {
 
 type Failed = (ServerId, SendError);
 
-/// Those that did not take the piece.
+/// Sends the piece to all `lanes`, and returns the failures.
 async fn send_all(lanes: Vec<&mut Lane>, piece: &Bytes) -> Vec<Failed> {
     let sends = lanes
         .into_iter()

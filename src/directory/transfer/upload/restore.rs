@@ -1,4 +1,4 @@
-//! What happens to copies after the body: missing ones are made from good ones, unwanted ones are deleted.
+//! After an upload, recreates missing copies from good ones and deletes unwanted copies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,28 +10,26 @@ use super::Uploaded;
 use ringmaster_client::blobs::{BlobError, Blobs, CopyOrder, ServerAddress, StoredCopy};
 use ringmaster_domain::{BlobId, CopyId};
 
-/// A copying has so long, whatever the size…
+/// The part of the copy timeout that does not depend on size.
 const BASE: Duration = Duration::from_secs(10);
-/// …and a second more for each of so many bytes: what a slow disk writes and reads back…
+/// The timeout grows by one second per this many bytes, the rate at which a slow disk writes and reads back.
 const BYTES_PER_SECOND: u64 = 20 * 1024 * 1024;
-/// …but no longer than this, because the client waits, and receipts grow old. The copy is then owed, and the
-/// replication job makes it.
+/// Caps the timeout, because the client is waiting and receipts age. The repair job creates any copy that is still
+/// missing.
 const LONGEST: Duration = Duration::from_secs(300);
-/// For how long a deletion is tried.
 const DELETE: Duration = Duration::from_secs(10);
 
-/// What became of the copies that were missing.
+/// The result of recreating missing copies.
 #[derive(Debug, Default)]
 pub struct Restored {
-    /// Those that were made, in the order of the candidates.
+    /// The new copies, in the order of the candidates.
     pub copies: Vec<StoredCopy>,
-    /// Why the others were not. Each names the server that it says something about.
+    /// The errors of failed attempts, each naming the server at fault.
     pub failures: Vec<BlobError>,
 }
 
-/// Makes up to `wanted` more copies of what was uploaded, from server to server, on the first of `candidates` that can
-/// take them. Fewer than wanted is no error here: it is the caller's to judge. The caller also sees to it that no
-/// candidate holds a copy already.
+/// Creates up to `wanted` more copies, server to server, on the first `candidates` that accept them. The caller decides
+/// whether fewer are enough, and ensures that no candidate already holds a copy.
 pub async fn restore_copies(
     blobs: &Arc<dyn Blobs>,
     uploaded: &Uploaded,
@@ -43,7 +41,7 @@ pub async fn restore_copies(
     let mut candidates = candidates.into_iter();
     let mut sources = uploaded.servers.iter().cycle();
     let mut restored = Restored::default();
-    // Each round asks as many servers as copies are still missing, and all its copyings run at once.
+    // Each round copies concurrently to as many servers as copies are missing.
     while restored.copies.len() < wanted {
         let round: Vec<_> = candidates.by_ref().take(wanted - restored.copies.len()).zip(sources.by_ref()).collect();
         if round.is_empty() || Instant::now() >= deadline {
@@ -79,8 +77,7 @@ pub async fn restore_copies(
     restored
 }
 
-/// A copy of this upload may be there whose server was given up. It gives way: whoever gave it up may yet delete it
-/// under its id.
+/// Copies to `to`, replacing any copy left there by a dropped lane, because that lane may still delete it by id.
 async fn copy(blobs: &Arc<dyn Blobs>, to: &ServerAddress, mut order: CopyOrder) -> Result<StoredCopy, BlobError> {
     match blobs.copy(to, order.clone()).await {
         Err(refused @ BlobError::Refused { .. }) => match blobs.head(to, order.blob_id).await {
@@ -99,7 +96,7 @@ fn agrees(uploaded: &Uploaded, to: &ServerAddress, copy_id: CopyId, copy: &Store
         == (to.server_id, to.epoch, copy_id, uploaded.size, uploaded.sha256)
 }
 
-/// Deletes copies that nothing will ever name, best effort: what cannot be reached is found by the server's inventory.
+/// Deletes copies that will never be referenced. Best effort; the server's inventory finds any that remain.
 ///
 /// Only for copies that no command named, or whose command was rejected by an applied entry. A commit whose outcome is
 /// unknown may yet be applied, and its copies must stay.

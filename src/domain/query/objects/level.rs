@@ -1,8 +1,9 @@
 //! The children of one directory in the order of their object keys.
 //!
-//! A directory's names are sorted by their own bytes, which is nearly that order: `a` comes before `a-b`, but the keys in `a`
-//! come after it, because a dash is less than a slash. So a directory waits for the names that extend its own with a lesser
-//! byte. Each waiting name is a prefix of the next, which limits their number to the length of a name.
+//! A directory's names are sorted by their own bytes, which is nearly that order: `a` comes before `a-b`, but the keys
+//! in `a` come after it, because a dash is less than a slash. So a directory is deferred until after the names that
+//! extend its own with a lesser byte. Each deferred name is a prefix of the next, which limits their number to the
+//! length of a name.
 
 use std::collections::VecDeque;
 
@@ -17,13 +18,13 @@ use crate::{Fault, FileId, ReadStore};
 /// The most names that one scan reads.
 const LOOK: usize = 256;
 
-/// A directory that is to be looked into.
+/// A directory that the listing is about to enter.
 pub(super) struct Top {
     pub(super) directory: FileId,
     pub(super) access: Access,
-    /// From the root of its tree.
+    /// The path from the owner's root.
     pub(super) path: Vec<String>,
-    /// The one entry that may be told of it, where it only leads to what an access key is bound to.
+    /// The only visible child, if the directory is an ancestor of the entry that the access key is bound to.
     pub(super) only: Option<FileId>,
 }
 
@@ -56,21 +57,21 @@ struct Deleted {
     seen: VecDeque<(String, FileId)>,
 }
 
-/// A directory on the way, and what is left to be seen in it.
+/// An open directory of the listing, with its remaining children.
 pub(super) struct Level {
     directory: FileId,
     pub(super) access: Access,
-    /// From the root of its tree.
+    /// The path from the owner's root.
     pub(super) path: Vec<String>,
-    /// What the keys in it begin with.
+    /// The prefix of all keys in the directory.
     pub(super) key: String,
-    /// Where the next look begins; nothing after the last one.
+    /// Where the next scan begins; `None` after the last one.
     from: Option<Vec<u8>>,
     to: Option<Vec<u8>>,
     seen: VecDeque<(String, FileId)>,
-    /// Directories whose turn has not come. Each begins with the name of the one before.
+    /// Directories whose keys sort after the next name. Each name extends the previous one.
     waiting: Vec<(String, Entry)>,
-    /// It only leads to what an access key is bound to.
+    /// The directory is visible only as an ancestor of the entry that the access key is bound to.
     pub(super) passed: bool,
     /// Present if deleted names are listed too.
     deleted: Option<Deleted>,
@@ -78,13 +79,13 @@ pub(super) struct Level {
     ahead: Option<Child>,
 }
 
-/// Whether a name, which comes behind that of a directory, comes before what is in there.
+/// Whether `name`, which sorts after the name `directory`, sorts before the keys inside that directory.
 fn is_before(name: &str, directory: &str) -> bool {
     name.strip_prefix(directory).is_some_and(|rest| rest.as_bytes().first().is_some_and(|next| *next < b'/'))
 }
 
 impl Level {
-    /// What in a directory begins with `prefix`, a part of a name.
+    /// Lists the children whose names begin with `prefix`.
     pub(super) fn new(store: &dyn ReadStore, top: Top, key: String, prefix: &str) -> Result<Self, Fault> {
         let Top { directory, access, path, only } = top;
         let start = keys::name(directory, prefix);
@@ -112,8 +113,8 @@ impl Level {
         format!("{}{}/", self.key, key_segment(directory))
     }
 
-    /// Passes over what comes up to `after`, a text behind the directory's own key. Answers with the directory in which that
-    /// is, and what of the text is left for it.
+    /// Skips all keys up to `after`, which is relative to this directory. If `after` points into a subdirectory,
+    /// returns that subdirectory and the rest of `after`.
     pub(super) fn pass<'a>(
         &mut self,
         store: &dyn ReadStore,
@@ -125,7 +126,7 @@ impl Level {
             None => (after, None),
         };
         let mut inside = None;
-        // What waits: directories whose names the text begins with, and in which everything comes behind it.
+        // Defer the directories whose names are a prefix of `after` and whose keys all sort after it.
         let lesser = name.char_indices().filter(|(at, next)| *at > 0 && *next < '/').map(|(at, _)| &name[..at]);
         for name in lesser.chain([name]).filter(|name| !name.is_empty() && name.starts_with(prefix)) {
             let child = match self.passed {
@@ -140,7 +141,7 @@ impl Level {
             }
         }
         let behind = match rest {
-            // No name has a slash, and this is behind all that come before what is in the directory.
+            // No name contains a slash, so this key follows every name that sorts before the subdirectory's keys.
             Some(_) => keys::name(self.directory, &format!("{name}/")),
             None => keys::after(&keys::name(self.directory, name)),
         };

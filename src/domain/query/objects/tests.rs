@@ -1,4 +1,4 @@
-//! Pages of objects beside a list of all keys, which is sorted and grouped in the most naive way.
+//! Compares pages of objects with a naively sorted and grouped list of all keys.
 
 use super::*;
 use crate::terms::Policy;
@@ -6,7 +6,7 @@ use crate::{ClusterId, ClusterTime, Command, MemoryStore, Proposal, Stamped, Wal
 
 const ADA: UserId = UserId(1);
 
-/// Directories alone: those that were asked for are objects, and no file needs a server.
+/// A tree without files, so it needs no file server. Explicitly created directories are listed as objects.
 struct Tree(MemoryStore);
 
 impl Tree {
@@ -28,7 +28,7 @@ impl Tree {
         self.run(command::Mkdir { user: ADA, at: at(&format!("b/{key}")), keeps_nothing: false }.into());
     }
 
-    /// All pages of so many, one behind the other.
+    /// Concatenates all pages, each of at most `limit` entries.
     fn list(&self, prefix: &str, delimiter: Option<&str>, after: &str, limit: usize) -> Vec<String> {
         let (prefix, delimiter) = (prefix.to_owned(), delimiter.map(str::to_owned));
         let mut wanted = Wanted { prefix, delimiter, after: after.to_owned(), limit };

@@ -1,4 +1,4 @@
-//! What queries read, counted.
+//! Counts the reads that queries make.
 
 use std::cell::Cell;
 
@@ -13,7 +13,8 @@ use crate::{
 
 pub(super) const ADA: UserId = UserId(1);
 pub(super) const BOB: UserId = UserId(2);
-/// What one step of a query may read beyond its budget: a path of 128 components, twice, and what is found there.
+/// Reads by which one step of a query may exceed its budget: a path of 128 components twice, plus the rows of the entry
+/// found.
 const STEP: usize = 2 * 128 + 64;
 
 /// Counts gets and rows.
@@ -99,7 +100,7 @@ impl Stage {
         self.run(Command::Mkdir(command::Mkdir { user: ADA, at: Self::path(path), keeps_nothing: false }));
     }
 
-    /// The answer, and what it read.
+    /// Returns the query's result and the number of reads.
     pub(super) fn ask<T: std::fmt::Debug>(&self, ask: impl FnOnce(&dyn ReadStore) -> Asked<T>) -> (T, usize) {
         let store = Counting(&self.0, Cell::new(0));
         let answer = ask(&store).expect("no fault in memory").expect("it is allowed");
@@ -111,7 +112,7 @@ fn paths(page: &Page) -> Vec<String> {
     page.stats.iter().map(|stat| stat.path.to_string()).collect()
 }
 
-/// As many as a test that is run often may make; 300,000 are the same.
+/// Small enough for a frequently run test; 300,000 give the same result.
 const EMPTY: usize = 10_500;
 
 #[test]
@@ -124,14 +125,14 @@ fn all_beside_empty_directories_costs_what_it_costs_without_them() {
     let (before, reads) = stage.ask(|store| all(store, ADA, None, None, 1000));
     assert_eq!(before.stats.len(), 101);
     for number in 0..EMPTY {
-        // Before, between and behind those with files, and below them.
+        // Before, between, after and below the directories that contain files.
         let at = ["/c", "/d05/", "/d05x", "/e/f/g"][number % 4];
         stage.mkdir(&format!("{at}{number}"));
     }
     let (after, beside) = stage.ask(|store| all(store, ADA, None, None, 1000));
     assert_eq!((paths(&after), after.next), (paths(&before), None));
     assert_eq!(beside, reads);
-    // The same for a directory that once had files, and for one that was moved, and one below which all is deleted.
+    // The same holds for directories that once had files, were moved, or had their whole subtree deleted.
     stage.run(Command::Move(command::Move::new(ADA, FileRef::Path(Stage::path("/d05")), Stage::path("/z/y"))));
     for path in ["/d06", "/z/y/file05", "/z/y/file15"] {
         let file = FileRef::Path(Stage::path(path));
@@ -171,7 +172,7 @@ fn a_query_ends_when_its_budget_is_spent_and_goes_on_from_there() {
             lock: NewLock::plain(60_000, Sha256([number as u8; 32])),
         }));
     }
-    // Each file that was shared by itself costs its path, up and down.
+    // Each individually shared file costs a walk up and down its path.
     let (mut cursor, mut files, mut pages) = (None::<String>, 0, 0);
     loop {
         let (page, reads) = stage.ask(|store| all(store, BOB, None, cursor.as_deref(), 1000));
@@ -196,7 +197,7 @@ fn a_query_ends_when_its_budget_is_spent_and_goes_on_from_there() {
     }
     assert_eq!(held, 300);
     assert!(pages > 2, "{pages}");
-    // Those that name one file are bounded by its path.
+    // The cost of a query for a single file is bounded by the depth of its path.
     let file = FileRef::Path(Stage::path(&format!("{deep}/000")));
     let (_, reads) = stage.ask(|store| stat(store, ADA, &file));
     assert!(reads <= STEP, "{reads}");

@@ -1,10 +1,10 @@
-//! The keys of what acts for a user, or lets one in: sessions, identities, and the access keys of programs.
+//! The table keys of sessions, identities and access keys.
 
 use super::{bad, read_digest, split_u64};
 use crate::rows::Identity;
 use crate::{AccessKey, Fault, Sha256, Table, UserId};
 
-/// `Sessions`: user (8), SHA-256 of the token (32): what one user has open is one stretch.
+/// `Sessions`: user (8), SHA-256 of the token (32). A user's sessions are contiguous.
 pub(crate) fn session(user: UserId, hash: &Sha256) -> Vec<u8> {
     [&user.0.to_be_bytes()[..], &hash.0].concat()
 }
@@ -28,7 +28,7 @@ pub(crate) fn read_access_key(key: &[u8], table: Table) -> Result<AccessKey, Fau
     key.try_into().map(u128::from_be_bytes).map(AccessKey).map_err(|_| bad(table))
 }
 
-/// `AccessKeysByUser`: user (8), access key (16): what one user has is one stretch.
+/// `AccessKeysByUser`: user (8), access key (16). A user's keys are contiguous.
 pub(crate) fn access_key_by_user(user: UserId, key: AccessKey) -> Vec<u8> {
     [&user.0.to_be_bytes()[..], &access_key(key)].concat()
 }

@@ -8,13 +8,13 @@ use crate::{
     AccessKey, BlobId, ClusterTime, ContentId, CopyId, Fault, FileId, HoldId, ServerId, Sha256, Table, UserId, Version,
 };
 
-/// What ends at a time, with the key of its row.
+/// An item that expires, identified by the key of its row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Ending {
     Lock(FileId),
     Session(Sha256),
     Operation(UserId, String),
-    /// An operation whose name a node made. This row has the outcome, and there is no other.
+    /// An operation with a node-generated idempotency key. The expiry row itself holds the idempotency record.
     Retry(UserId, String),
     Garbage(ServerId, BlobId, CopyId),
     Hold(HoldId),
@@ -24,15 +24,15 @@ pub(crate) enum Ending {
     Pin(ContentId, UserId),
     Invite(Sha256),
     Key(AccessKey),
-    /// An account that a stranger made is looked at.
+    /// An account from an open signup, which is removed if it is still unused.
     Unused(UserId),
     Lease(UserId, u64),
     Draft(UserId, u64),
     Feed(UserId),
 }
 
-/// A class of endings. Each has a stretch of `Expiries` of its own, so that a million remembered operations which are due
-/// keep no lock waiting.
+/// A kind of expiring item. Each has its own key range in `Expiries`, so that a million due idempotency records cannot
+/// delay the expiry of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Class {
     Locks,
@@ -54,7 +54,7 @@ pub(crate) enum Class {
 }
 
 impl Class {
-    /// The most urgent first: somebody waits for a lock's end, and for a hold's.
+    /// The most urgent first: other work waits for locks and holds to expire.
     pub(crate) const ALL: [Self; 16] = [
         Self::Locks,
         Self::Leases,
@@ -95,7 +95,7 @@ impl Class {
         }
     }
 
-    /// The row of `Meta` that holds how far it was worked off.
+    /// The key in `Meta` of the last processed expiry of this class.
     pub(crate) const fn mark(self) -> &'static [u8] {
         match self {
             Self::Locks => meta::LOCKS_EXPIRED_THROUGH,
@@ -141,8 +141,8 @@ impl Ending {
     }
 }
 
-/// `Expiries`: class (1), time (8), key. What is due of one class is one stretch. With the time first all classes would
-/// be one queue, and a lock would end behind whatever else had run out before it.
+/// `Expiries`: class (1), time (8), key. The due items of one class are contiguous. With the time first, all classes
+/// would share one queue, and a lock would wait for every earlier expiry.
 pub(crate) fn expiry(at: ClusterTime, ending: &Ending) -> Vec<u8> {
     let key = match ending {
         Ending::Lock(file) => lock(*file).to_vec(),
@@ -161,14 +161,14 @@ pub(crate) fn expiry(at: ClusterTime, ending: &Ending) -> Vec<u8> {
     [&expiries(ending.class(), at)[..], &key].concat()
 }
 
-/// Where the endings of a class at a time begin.
+/// The key prefix of a class's expiries at time `at`.
 pub(crate) fn expiries(class: Class, at: ClusterTime) -> [u8; 9] {
     let mut key = [class.tag(); 9];
     key[1..].copy_from_slice(&at.0.to_be_bytes());
     key
 }
 
-/// Where those behind the class begin.
+/// The exclusive end of a class's key range.
 pub(crate) const fn expiries_end(class: Class) -> [u8; 1] {
     [class.tag() + 1]
 }

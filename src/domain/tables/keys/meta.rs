@@ -8,9 +8,9 @@ pub(crate) const NEXT_USER_ID: &[u8] = b"next_user_id";
 pub(crate) const NEXT_SERVER_ID: &[u8] = b"next_server_id";
 /// The counter of the generation that last recovered the state. From schema 2 on.
 pub(crate) const GENERATION: &[u8] = b"generation";
-/// The last fence that was given.
+/// The last fence that was issued.
 pub(crate) const FENCE: &[u8] = b"fence";
-/// The last key of `Expiries` that was worked off, of each class.
+/// The last processed key of `Expiries`, for each class.
 pub(crate) const LOCKS_EXPIRED_THROUGH: &[u8] = b"expired_through.locks";
 pub(crate) const HOLDS_EXPIRED_THROUGH: &[u8] = b"expired_through.holds";
 pub(crate) const SESSIONS_EXPIRED_THROUGH: &[u8] = b"expired_through.sessions";
@@ -27,22 +27,22 @@ pub(crate) const ACCOUNTS_EXPIRED_THROUGH: &[u8] = b"expired_through.accounts";
 pub(crate) const LEASES_EXPIRED_THROUGH: &[u8] = b"expired_through.leases";
 pub(crate) const DRAFTS_EXPIRED_THROUGH: &[u8] = b"expired_through.drafts";
 pub(crate) const FEEDS_EXPIRED_THROUGH: &[u8] = b"expired_through.feeds";
-/// Where the audit stands.
+/// The state of the audit log.
 pub(crate) const AUDIT: &[u8] = b"audit";
-/// Raised whenever copies may have stopped counting.
+/// Incremented whenever copies may have become invalid.
 pub(crate) const LOSSES: &[u8] = b"losses";
-/// The key of `Names` below which everything in the trash was worked off.
+/// The position of `Reap`, as a key of `Names`.
 pub(crate) const REAPED_THROUGH: &[u8] = b"reaped_through";
-/// The key of `Dead` before which there is nothing.
+/// A lower bound of the keys in `Dead`.
 pub(crate) const DEAD_FROM: &[u8] = b"dead_from";
-/// Since when the newest repair that was ever owed has been.
+/// When a repair was last queued.
 pub(crate) const NEWEST_REPAIR: &[u8] = b"newest_repair";
 /// How many file servers can take new files.
 pub(crate) const ELIGIBLE: &[u8] = b"eligible_servers";
-/// What the cluster was, or is being, restored from.
+/// The source and progress of a restore.
 pub(crate) const RESTORE: &[u8] = b"restore";
 pub(crate) const DATA_KEY: &[u8] = b"data_key";
-/// The cluster secret is being changed.
+/// Present while the cluster secret is being rotated.
 pub(crate) const ROTATION: &[u8] = b"rotation";
 /// Present while safe mode is on.
 pub(crate) const SAFE_MODE: &[u8] = b"safe_mode";

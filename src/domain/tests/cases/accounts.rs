@@ -1,4 +1,4 @@
-//! Who may make an account.
+//! Signups, invitations, sessions and per-user limits.
 
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::terms::{Admission, FileRef, NewLock, PasswordProof, PathRef, Policy, SignupMode};
@@ -58,7 +58,7 @@ fn an_invitation_makes_one_account_in_its_time() {
     assert_eq!(enroll(&mut cluster, "eva", Admission::Invite(Sha256([1; 32]))), Err(RejectionKind::Forbidden));
     cluster.sound();
 
-    // Its time decides, whether or not it was ended yet.
+    // An invitation is invalid after its deadline, even if `Expire` has not removed it yet.
     cluster.now += 60_000;
     assert_eq!(enroll(&mut cluster, "eva", Admission::Invite(Sha256([0; 32]))), Err(RejectionKind::Forbidden));
     cluster.must(command::Expire { limit: 10 }.into());
@@ -128,7 +128,7 @@ fn a_new_password_ends_the_other_sessions_and_logins_by_the_old_one() {
     assert!((1..5).all(|token| is_open(&cluster, token)), "what was refused changed nothing");
     cluster.must(set("hash").into());
     assert_eq!((1..5).map(|token| is_open(&cluster, token)).collect::<Vec<_>>(), [false, true, false, true]);
-    // The comparison with the old one was under way.
+    // This login was still verifying the old password.
     assert_eq!(begin(&mut cluster, ADA, 5, "hash"), Err(RejectionKind::Unauthenticated));
     begin(&mut cluster, ADA, 5, "new").expect("it is her password");
     let code = PasswordProof::Code(Sha256([1; 32]));
@@ -147,7 +147,7 @@ fn of_many_sessions_the_one_that_was_idle_for_longest_gives_way() {
         begin(&mut cluster, ADA, token, "hash").expect("it is her password");
     }
     begin(&mut cluster, BOB, 100, "hash").expect("it is his password");
-    // The oldest one is in use.
+    // The oldest session is in use.
     cluster.now += 1000;
     cluster.must(command::TouchSession { token_hash: Sha256([0; 32]) }.into());
     for token in 64..67 {
@@ -160,7 +160,7 @@ fn of_many_sessions_the_one_that_was_idle_for_longest_gives_way() {
     assert!(is_open(&cluster, 100), "others' do not count");
     let listed = query::sessions(&cluster.store, ADA, cluster.time()).expect("no fault");
     assert_eq!((listed.len(), listed[0].mark), (64, [66; 16]));
-    // The same login proposed twice ends nothing.
+    // Proposing the same login twice evicts no session.
     begin(&mut cluster, ADA, 66, "hash").expect("it is the same");
     assert!(is_open(&cluster, 4));
     cluster.sound();
@@ -194,7 +194,7 @@ fn one_user_holds_so_many_locks_and_is_given_so_much() {
     }
     assert_eq!(cluster.run(lock(1000).into()).expect_err("too many").kind, RejectionKind::TooManyRequests);
     assert_eq!(cluster.run(share(1000, "bob").into()).expect_err("too many").kind, RejectionKind::TooManyRequests);
-    // What was given is given anew, and others are given as much.
+    // An existing share can be granted again, and other users have their own limit.
     cluster.must(share(7, "bob").into());
     cluster.signup("eve");
     cluster.must(share(1000, "eve").into());

@@ -1,4 +1,4 @@
-//! Who did what: one row for each change, within bounds, as a chain.
+//! The audit log: a bounded hash chain with one row per change.
 
 use ringmaster_domain::terms::{FileRef, Operation, Policy};
 use ringmaster_domain::{Command, Permission, Proposal, Sha256, UserId, audit, command, query};
@@ -90,7 +90,7 @@ fn it_is_a_chain_that_is_dropped_from_the_front_alone() {
     assert!(state.bytes <= 4000 && page.rows.len() > 10, "{state:?}");
     assert_eq!((page.rows.last().map(|row| (row.number, row.hash))), Some((state.next - 1, state.head)));
     assert!(page.rows.windows(2).all(|two| two[1].row.before == two[0].hash && two[1].number == two[0].number + 1));
-    // Page by page it is the same.
+    // Paging returns the same rows.
     let mut from = 0;
     let mut paged = Vec::new();
     loop {
@@ -102,7 +102,7 @@ fn it_is_a_chain_that_is_dropped_from_the_front_alone() {
         }
     }
     assert_eq!(paged, page.rows);
-    // What is too old goes with the next ones.
+    // Appending rows removes the expired ones.
     cluster.now += 2_000_000;
     for _ in 0..page.rows.len() {
         cluster.must(share("/a"));

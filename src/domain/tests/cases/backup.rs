@@ -1,4 +1,4 @@
-//! Holds, and a cluster that is made from another one's rows.
+//! Backup holds, and restoring a cluster from another cluster's rows.
 
 use ringmaster_domain::plan::{Observed, Task};
 use ringmaster_domain::restored::{GAP, Piece, TABLES, content as content_of, piece};
@@ -43,7 +43,7 @@ fn while_a_hold_stands_nothing_is_erased() {
     assert!(erasures(&cluster).is_empty(), "the row counts until an Expire has ended it");
     cluster.sound();
 
-    // One that is renewed in time keeps standing when the other one ends.
+    // A hold that is renewed in time stays in force when the other hold ends.
     cluster.now -= HOUR - 50_000;
     cluster.must(hold(2, HOUR, true));
     cluster.now += 30_000;
@@ -76,7 +76,7 @@ fn holds_are_bounded_in_time_and_number() {
     cluster.sound();
 }
 
-/// Everything that an index has, in two parts: rows, and contents.
+/// Splits an index into its ordinary rows and its contents.
 pub(crate) fn rows_of(store: &MemoryStore) -> (Vec<RestoredRow>, Vec<(ContentId, Vec<u8>)>) {
     use ringmaster_domain::ReadStore as _;
     let (mut rows, mut contents) = (Vec::new(), Vec::new());
@@ -110,7 +110,7 @@ fn rows_in(store: &MemoryStore, table: Table) -> u64 {
     store.scan(table, &[], None, usize::MAX).expect("no fault in memory").len() as u64
 }
 
-/// The seal of a backup of `old`.
+/// The `RestoreDone` command that completes a restore of `old`.
 pub(crate) fn seal(backup: Sha256, old: &Cluster) -> Command {
     let count = |table| rows_in(&old.store, table);
     let is_of_buckets = |row: &&RestoredRow| piece(row.table, &row.key, &row.value).is_ok_and(|it| it.is_of_buckets());
@@ -249,7 +249,7 @@ fn a_cluster_is_made_from_another_ones_rows() {
     new.sound();
 }
 
-/// A counter that the backup has no row of was at its beginning then, and may have gone on since.
+/// A counter without a row in the backup had its initial value then, but may have advanced since.
 #[test]
 fn fences_go_on_where_the_backup_has_no_lock() {
     let mut old = Cluster::new();
@@ -283,7 +283,7 @@ fn a_cluster_in_use_is_not_restored_into() {
     let row = RestoredRow { table: Table::Locks, key: vec![1], value: vec![1] };
     let foreign = restore(vec![row]);
     assert_eq!(refused(&mut new, foreign), RejectionKind::InvalidRequest);
-    // What was refused has left no trace.
+    // The rejected commands have left no trace.
     new.signup("ada");
     new.sound();
 }

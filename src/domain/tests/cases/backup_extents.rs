@@ -1,4 +1,4 @@
-//! A backup of contents of many extents, and a cluster that is made from it, whatever breaks off on the way.
+//! Backup and restore of multi-extent contents, with an interruption at every step.
 
 use ringmaster_domain::response::ContentStat;
 use ringmaster_domain::restored::{self, BackedUp};
@@ -15,7 +15,7 @@ use crate::cases::uploads::{ID, begin, rows, to};
 const BACKUP: Sha256 = Sha256([5; 32]);
 const NOBODY: UserId = UserId(0);
 const DAY: u64 = 24 * 60 * 60 * 1000;
-/// What the new cluster stores in one piece.
+/// The extent size of the new cluster.
 const EXTENT: u64 = 128;
 
 fn update(cluster: &mut Cluster, id: ContentId, path: &str, sizes: &[u64]) {
@@ -24,7 +24,7 @@ fn update(cluster: &mut Cluster, id: ContentId, path: &str, sizes: &[u64]) {
     cluster.add(id, sizes);
 }
 
-/// With all that names contents, and some that nothing names.
+/// A cluster with every kind of content reference, and some unreferenced contents.
 fn old_cluster() -> Cluster {
     let mut old = Cluster::new();
     old.must(command::SetPolicy(Policy::default()).into());
@@ -33,7 +33,7 @@ fn old_cluster() -> Cluster {
     old.must(command::CopyFile::new(ADA, file("/a"), at("/copy")).into());
     update(&mut old, ContentId(0xa2), "/a", &[192, 192]);
     old.finish(ContentId(0xa2)).expect("it is whole");
-    // What came in parts has no digest of the whole.
+    // A multipart upload has no digest of the complete content.
     update(&mut old, ContentId(0xa3), "/a", &[192, 1]);
     old.must(begin(ContentId(0xa7), to("/parts")).into());
     old.add(ContentId(0xa7), &[64, 1]);
@@ -59,7 +59,7 @@ fn old_cluster() -> Cluster {
     old.add(ID, &[64, 64]);
     let tail = command::AddExtents { tail: vec![1; 9], ..old.more(ID, &[]) };
     old.must(tail.into());
-    // Less than there is, and far less than what is on its way in between.
+    // The quota is below the current usage, and far below the bytes in flight during the restore.
     old.must(command::SetPolicy(Policy { quota_bytes: 20, ..Policy::default() }).into());
     old.sound();
     old
@@ -78,7 +78,7 @@ fn contents(old: &Cluster) -> Vec<((ContentId, Vec<u8>), u64)> {
 fn a_backup_has_what_is_named_and_nothing_else() {
     let old = old_cluster();
     let ids: Vec<_> = contents(&old).iter().map(|((id, _), _)| id.0).collect();
-    // The small file's has the number of its blob, as has the copy none of its own.
+    // The small file's content has the id of its blob. The copied file has no content of its own.
     assert_eq!(ids.len(), 7, "{ids:?}");
     let mut expected = Vec::new();
     for (key, value) in old.store.scan(Table::Contents, &[], None, 100).expect("no fault") {
@@ -105,13 +105,12 @@ fn a_backup_has_what_is_named_and_nothing_else() {
     assert_eq!(found, expected);
 }
 
-/// A restore that breaks off after so many commands, each of which is proposed twice.
+/// Runs a restore that is interrupted after `commands_left` commands. Each command is proposed twice.
 struct Driver<'a> {
     new: &'a mut Cluster,
     left: usize,
 }
 
-/// It broke off.
 struct BrokenOff;
 
 impl Driver<'_> {
@@ -209,13 +208,13 @@ fn of_file(store: &MemoryStore, path: &str) -> ContentStat {
     query::stat(store, ADA, &file(path)).expect("no fault").expect("it is there").content.expect("a file")
 }
 
-/// What both clusters say of each file and version is the same.
+/// Asserts that both clusters agree on every file and version.
 fn assert_restored(new: &Cluster, old: &Cluster) {
     new.sound();
     for path in ["/a", "/copy", "/small", "/one", "/parts"] {
         let (new, old) = (of_file(&new.store, path), of_file(&old.store, path));
         assert_eq!((new.version, new.size, new.content_id), (old.version, old.size, old.content_id), "{path}");
-        // What came in parts comes back in order, and has a digest.
+        // A multipart content is restored sequentially, so it gains a digest.
         let whole = if new.extents == 1 { Sha256([1; 32]) } else { Sha256([0xaa; 32]) };
         assert_eq!(new.sha256, old.sha256.or(Some(whole)), "{path}");
     }
@@ -240,7 +239,7 @@ fn a_restore_may_break_off_anywhere_and_goes_on() {
     loop {
         let mut new = new_cluster();
         let broken = Driver { new: &mut new, left: steps }.run(&old).is_err();
-        // As long as nobody knows.
+        // The interruption may last arbitrarily long.
         new.now += 9 * DAY;
         new.must(command::Expire { limit: 500 }.into());
         if broken {
@@ -268,7 +267,7 @@ fn a_restore_takes_what_it_is_for_and_nothing_else() {
     assert_eq!(refused(&mut new, other.into()), RejectionKind::AlreadyExists, "another backup");
     let user = command::BeginUpload { upload_id: ContentId(9), ..begin(ContentId(9), to("/a")) };
     assert_eq!(refused(&mut new, user.into()), RejectionKind::Restoring);
-    // Rows of what is not whole.
+    // Rows of contents that are not sealed.
     for id in [ID, ContentId(0xa6)] {
         let (_, all) = rows_of(&old.store);
         let unfit = all.into_iter().find(|(found, _)| *found == id).expect("it has a row");
@@ -294,7 +293,7 @@ fn a_restore_takes_what_it_is_for_and_nothing_else() {
     let wrong = command::FinishUpload { purpose: Some(to("/a")), ..finish.clone() };
     assert_eq!(refused(&mut new, wrong.into()), RejectionKind::InvalidRequest);
     new.sound();
-    // One that nobody goes on with ends by itself when the cluster is in service.
+    // An abandoned restore upload expires once the cluster is in service.
     let stray = command::BeginUpload { upload_id: ContentId(77), ..begin_restore(&row, size) };
     new.must(stray.into());
     let more = command::AddExtents { upload_id: ContentId(77), ..add(&mut new, 0, 64) };

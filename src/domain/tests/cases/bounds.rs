@@ -8,7 +8,7 @@ use ringmaster_domain::{Proposal, command};
 
 use crate::cases::cluster::{ADA, Cluster, file};
 
-/// What one command may touch.
+/// Maximum number of rows that one command may touch.
 const MAX_ROWS: usize = 1100;
 
 #[test]
@@ -39,7 +39,7 @@ fn a_large_directory_goes_in_one_step_and_is_worked_off_in_many() {
     assert_eq!(cluster.store.scan(Table::Placements, &[], None, 1).expect("no fault"), []);
 }
 
-/// A directory goes after all that is in it, also what goes in several steps.
+/// A directory is reaped after all its entries, including those that take several steps.
 #[test]
 fn what_is_behind_a_file_with_many_versions_does_not_hide_it() {
     let mut cluster = Cluster::new();
@@ -136,7 +136,7 @@ fn what_has_run_out_ends_in_batches() {
     assert_eq!(cluster.store.scan(Table::Operations, &[], None, 1).expect("no fault"), []);
 }
 
-/// A leader that was elected late stamps a little behind: time stands still, and deadlines hold.
+/// A new leader's timestamps may lag a little. Cluster time then stands still, and deadlines stay valid.
 #[test]
 fn cluster_time_never_runs_backwards() {
     let mut cluster = Cluster::new();

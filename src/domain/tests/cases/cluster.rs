@@ -1,4 +1,4 @@
-//! A cluster in memory with two file servers, and short ways to change it.
+//! An in-memory cluster with two file servers, and helpers to change it.
 
 use std::cell::Cell;
 
@@ -22,11 +22,11 @@ pub(crate) struct Cluster {
     blobs: u128,
     /// Rows that the last command put or deleted.
     pub(crate) touched: usize,
-    /// Gets and rows of scans that it read, without what is held in memory.
+    /// Gets and scanned rows of the last command, excluding tables that are held in memory.
     pub(crate) reads: usize,
 }
 
-/// Counts what is read.
+/// Counts reads.
 pub(crate) struct Counted<'a> {
     pub(crate) store: &'a MemoryStore,
     pub(crate) reads: Cell<usize>,
@@ -131,7 +131,7 @@ impl Cluster {
         self.must(Command::Signup(command::Signup { username: username.to_owned(), password_hash: "hash".to_owned() }));
     }
 
-    /// A group that ada makes, with members that manage nothing.
+    /// Creates a group as Ada. The listed members are not managers.
     pub(crate) fn group(&mut self, name: &str, members: &[&str]) {
         self.must(command::AddGroup { user: ADA, name: name.to_owned() }.into());
         for username in members {
@@ -171,7 +171,7 @@ impl Cluster {
         }
     }
 
-    /// A file of ada's.
+    /// Writes a file as Ada.
     pub(crate) fn write(&mut self, path: &str) -> Stat {
         let content = self.content();
         match self.must(Command::Write(command::Write::new(ADA, at(path), content))) {

@@ -1,4 +1,4 @@
-//! `check` finds what is broken.
+//! `check` detects corrupt state.
 
 use ringmaster_domain::store::Row;
 use ringmaster_domain::terms::{LockProof, NewLock};
@@ -7,7 +7,7 @@ use ringmaster_domain::{Command, ContentId, Fence, MemoryStore, ReadStore, Sha25
 use crate::cases::cluster::{ADA, Cluster, file};
 use crate::cases::uploads::{begin, to};
 
-/// A bit of everything, also in the trash, half worked off.
+/// A cluster with rows of many kinds, including a partly reaped directory.
 fn rich() -> Cluster {
     let mut cluster = Cluster::new();
     for path in ["/docs/a", "/docs/b", "/old/x/1", "/old/x/2", "/old/y", "/f"] {
@@ -40,7 +40,7 @@ fn rich() -> Cluster {
     cluster
 }
 
-/// Contents of several extents: one that is read, one that is dead and read, one that is being sent.
+/// Adds multi-extent contents: pinned, dead and pinned, and still being uploaded.
 fn large(cluster: &mut Cluster) {
     for (id, path) in [(0xa1, "/large"), (0xa2, "/dead")] {
         cluster.large(ContentId(id), path, &[64, 128, 7]);
@@ -55,11 +55,11 @@ fn large(cluster: &mut Cluster) {
 }
 
 fn is_noticed(store: &MemoryStore) -> bool {
-    // A row that cannot be followed at all is a fault rather than a violation.
+    // A row that cannot be resolved at all is a fault rather than a violation.
     check(store).map_or(true, |broken| !broken.is_empty())
 }
 
-/// Tables of which a row may be missing without anything being broken: it is a wish, a debt, or a default.
+/// Tables in which a missing row breaks no invariant: the rows record requested or pending work, or have a default.
 const LONE: [Table; 5] = [Table::Garbage, Table::Repairs, Table::Sweeps, Table::Policy, Table::Meta];
 
 #[test]

@@ -1,4 +1,4 @@
-//! Locks on directories: what they hold for, and what a tree without any pays for them.
+//! Directory locks: their coverage, and their cost in a tree that has none.
 
 use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::{FileRef, LockProof, NewContent, NewLock, Operation, PathRef};
@@ -28,12 +28,12 @@ fn lock(cluster: &mut Cluster, path: &str, depth: Depth) -> LockProof {
     try_lock(cluster, ADA, path, depth).expect("nobody has locked it")
 }
 
-/// A file that is locked from the beginning.
+/// A write that creates a file and locks it.
 fn lock_new(path: &str, content: NewContent, depth: Depth) -> command::Write {
     command::Write { locked: Some(new_lock(depth)), ..command::Write::new(ADA, at(path), content) }
 }
 
-/// With tokens that the request shows.
+/// Runs a command whose request presents these lock tokens.
 fn show(cluster: &mut Cluster, user: UserId, shown: &[LockProof], command: impl Into<Command>) -> CommandResult {
     cluster.now += 1;
     let id = format!("at {}", cluster.now);
@@ -50,7 +50,7 @@ fn show(cluster: &mut Cluster, user: UserId, shown: &[LockProof], command: impl 
     cluster.propose(Proposal { operation: Some(operation), ..Proposal::new(command.into()) })
 }
 
-/// Everything that changes which names `/d` has, or what is below it.
+/// Commands that change the names in `/d`, `/d` itself, or entries below it.
 fn changes(cluster: &mut Cluster) -> Vec<(&'static str, Command)> {
     let user = ADA;
     let moved = |from: &str, to: &str| command::Move::new(user, file(from), at(to));
@@ -119,7 +119,7 @@ fn a_locked_directory_is_changed_by_who_shows_its_token() {
             }
             let answer = show(&mut cluster, ADA, &[other, token], command.clone());
             if depth == Depth::Infinity && matches!(&command, Command::Write(write) if write.locked.is_some()) {
-                // It is locked already, with all that comes.
+                // The directory's lock already covers new entries, so the new lock conflicts.
                 assert_eq!(answer.expect_err("it is").kind, RejectionKind::Locked);
             } else {
                 answer.unwrap_or_else(|no| panic!("{command:?}: {no:?}"));
@@ -204,7 +204,7 @@ fn a_move_ends_locks_and_leaves_what_is_above_alone() {
 #[test]
 fn a_locked_directory_stays_when_it_is_empty() {
     let mut cluster = tree();
-    // It was only made for what is in it.
+    // The directory is implicit: it was created only as a parent.
     let token = lock(&mut cluster, "/d/sub", Depth::Infinity);
     let delete = command::Delete {
         user: ADA,
@@ -235,7 +235,7 @@ fn a_user_locks_so_many_directories_and_no_more() {
     lock(&mut cluster, "/file", Depth::Zero);
 }
 
-/// Which directories are locked is held in memory, and a lock's row is read only where one is.
+/// The set of locked directories is held in memory, so lock rows are read only for those directories.
 #[test]
 fn a_tree_without_locked_directories_reads_nothing_for_them() {
     let cost = |cluster: &mut Cluster, path: &str| {

@@ -23,7 +23,7 @@ fn lock(cluster: &mut Cluster, user: UserId, id: FileId) -> LockProof {
     LockProof { fence, mac_hash }
 }
 
-/// Runs a command of Ada's that shows a token.
+/// Runs a command of Ada's that presents a lock token.
 fn show(cluster: &mut Cluster, token: LockProof, command: Command) -> Result<(), RejectionKind> {
     cluster.now += 1;
     let operation = Operation {

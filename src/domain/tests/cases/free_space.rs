@@ -1,4 +1,4 @@
-//! Room that is wanted: what was deleted gives way early, as far as no read needs it, and where it is wanted alone.
+//! Servers that are short of space erase garbage early, unless a read may still need it.
 
 use ringmaster_domain::plan::{Observed, Task};
 use ringmaster_domain::{ClusterTime, CopyAt, ServerId, plan, query};

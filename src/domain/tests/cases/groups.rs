@@ -1,4 +1,4 @@
-//! Groups: their bounds, what they cost, and what hangs on the rights that they give.
+//! Groups: their limits, their cost, and the permissions that they grant.
 
 use std::cell::Cell;
 
@@ -73,8 +73,8 @@ fn groups_are_bounded_and_removing_the_largest_is_one_command() {
     assert_eq!(refused(&mut cluster, one_more.into()), RejectionKind::TooManyRequests);
 }
 
-/// What others have shared costs who is in no group one read more, however much is listed; and who is in many no more than
-/// a look at whom each entry was shared with.
+/// Listing a share costs a user without groups one extra read, whatever its size. A user in many groups pays at most
+/// one lookup of each entry's grants.
 #[test]
 fn rights_by_groups_cost_next_to_nothing() {
     let mut cluster = Cluster::new();
@@ -95,7 +95,7 @@ fn rights_by_groups_cost_next_to_nothing() {
         cluster.group(&format!("g{number}"), &["bob"]);
     }
     let many = list(&cluster);
-    // Each entry was looked for by the user already.
+    // The baseline already includes looking up the user's own grant on each entry.
     assert!(one <= none + 200 + 2, "{none}, {one}");
     assert!(many <= none + 200 + 4, "{none}, {many}");
 }
@@ -160,7 +160,7 @@ fn a_restored_cluster_has_the_groups() {
     new.must(seal(backup, &old));
     new.sound();
     assert!(reads(&new, BOB, "/d"));
-    // No id comes twice, and no name.
+    // Neither ids nor names are reused.
     new.group("fresh", &["bob"]);
     assert_eq!(
         refused(&mut new, command::AddGroup { user: ADA, name: "idle".to_owned() }.into()),
@@ -178,7 +178,7 @@ fn a_backup_with_groups_that_no_cluster_has_is_refused() {
     let of = |table| rows.iter().filter(move |row| row.table == table).cloned();
     let early = Cluster::unused().run(restore(backup, of(Table::Groups).collect(), &old));
     assert_eq!(early.map_err(|no| no.kind), Err(RejectionKind::InvalidRequest), "it has members that did not come");
-    // With the id of a user.
+    // A group with the id of a user.
     let mut group = of(Table::Groups).next().expect("there is one");
     group.key = 2_u64.to_be_bytes().to_vec();
     let all = of(Table::Entries).chain(of(Table::Users)).chain([group]).collect();

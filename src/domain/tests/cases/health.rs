@@ -28,7 +28,7 @@ fn stop(cluster: &mut Cluster, server: u64) {
     cluster.must(command::ServerDown { server_id: ServerId(server), epoch: Epoch(1), incarnation: None }.into());
 }
 
-/// Marks one copy of the first file.
+/// Reports one copy of the first file as damaged.
 fn damage(cluster: &mut Cluster, server: u64) {
     let copy = CopyAt { server_id: ServerId(server), blob_id: BlobId(1), copy_id: CopyId(1) };
     cluster.must(command::Report { copies: vec![copy] }.into());

@@ -1,4 +1,4 @@
-//! Accounts whose users an issuer lets in.
+//! Accounts that log in through an identity provider.
 
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::rows::{Identity, NO_PASSWORD, User};
@@ -53,7 +53,7 @@ fn the_first_login_makes_an_account_and_who_it_is_goes_by_no_name() {
     assert_eq!((whose(&cluster, 1), eve.password_hash.as_str()), (Some(eve.user_id), NO_PASSWORD));
     cluster.sound();
 
-    // She sets a password, and may then do without the issuer.
+    // After setting a password, the user may unlink the identity provider.
     let unlink = command::UnlinkIdentity { user: eve.user_id };
     assert_eq!(cluster.run(unlink.clone().into()).expect_err("no way in").kind, RejectionKind::Forbidden);
     let proof = PasswordProof::Known(NO_PASSWORD.to_owned());
@@ -105,7 +105,7 @@ fn an_identity_is_linked_with_one_account() {
     assert_eq!(begin(&mut cluster, "2", 2), Err(RejectionKind::Forbidden));
     cluster.must(set(Some(false)).into());
     begin(&mut cluster, "2", 2).expect("he is back");
-    // Whoever was in the account may have linked himself.
+    // A password reset unlinks the identity, which an intruder may have linked.
     let (username, code_hash) = ("bob".to_owned(), Sha256([7; 32]));
     cluster.must(command::ResetPassword { user: ADA, username, code_hash, ttl_ms: 60_000 }.into());
     assert_eq!((begin(&mut cluster, "2", 3), whose(&cluster, 2)), (Err(RejectionKind::Unauthenticated), None));
@@ -137,7 +137,7 @@ fn an_issuer_makes_admins_and_takes_back_only_what_it_gave() {
     heed(&mut cluster, "2", false);
     assert!(!user(&cluster, "bob").admin);
     heed(&mut cluster, "2", true);
-    // An admin here has the last word.
+    // A local admin's decision overrides the provider.
     let set = command::SetAccount { user: ADA, username: "bob".to_owned(), disabled: None, admin: Some(true) };
     cluster.must(set.into());
     heed(&mut cluster, "2", false);
@@ -147,7 +147,7 @@ fn an_issuer_makes_admins_and_takes_back_only_what_it_gave() {
     cluster.sound();
 }
 
-/// Who is in a group, and whether by the issuer's word.
+/// The members of a group, and whether the identity provider added each of them.
 fn members(cluster: &Cluster, group: &str) -> Vec<(String, bool)> {
     let found = query::group_members(&cluster.store, ADA, group).expect("no fault").expect("she is an admin");
     found.into_iter().map(|member| (member.username, member.by_issuer)).collect()
@@ -182,12 +182,12 @@ fn an_issuer_gives_groups_and_takes_back_only_those_that_it_gave() {
     assert_eq!(members(&cluster, "theirs"), []);
     assert_eq!((members(&cluster, "own"), members(&cluster, "both")), (by("bob", false), by("bob", false)));
     assert_eq!(members(&cluster, "others").len(), 2);
-    // A manager here says so as well, and has the last word.
+    // A local manager confirms the membership, which overrides the provider.
     let (group, username) = ("others".to_owned(), "bob".to_owned());
     cluster.must(command::SetGroupMember { user: ADA, group, username, manager: false }.into());
     hear(&mut cluster, "2", &["theirs"]);
     assert_eq!((members(&cluster, "others").len(), members(&cluster, "theirs").len()), (2, 1));
-    // Who is let in no more has nothing by that.
+    // Unlinking the identity ends the memberships that the provider granted.
     cluster.must(command::UnlinkIdentity { user: BOB }.into());
     assert_eq!((members(&cluster, "others").len(), members(&cluster, "theirs").len()), (2, 0));
     cluster.sound();

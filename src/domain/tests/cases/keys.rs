@@ -1,5 +1,4 @@
-//! Programs act for their users, within the bounds of the keys that these gave them. That no other command goes beyond them
-//! is in `domain_faults`.
+//! An access key acts for its user within its scope. `faults::keys` checks the scope against every command.
 
 use ringmaster_domain::response::{Access, Outcome, Stat};
 use ringmaster_domain::rows::LinkTerms;
@@ -22,7 +21,7 @@ fn make(user: UserId, access_key: AccessKey, bound_to: Option<FileRef>, permissi
 }
 
 impl Cluster {
-    /// A key of ada's.
+    /// Creates an access key for Ada.
     fn key(&mut self, key: AccessKey, bound_to: Option<&str>, permission: Permission) {
         self.must(make(ADA, key, bound_to.map(file), permission).into());
     }
@@ -35,7 +34,7 @@ impl Cluster {
         self.by(key, command).expect_err("it is refused").kind
     }
 
-    /// What a program sees by a key.
+    /// Runs a query in the scope of a key.
     fn seen<T>(&self, key: AccessKey, ask: impl FnOnce(&dyn ReadStore, UserId) -> T) -> T {
         let standing = query::access_key(&self.store, key, self.time()).expect("no fault").expect("the key holds");
         ask(&Scoped::new(&self.store, standing.scope), standing.scope.user)
@@ -102,14 +101,14 @@ fn a_key_reaches_its_directory_wherever_that_is_moved_and_nothing_else() {
         assert_eq!(cluster.refused_by(KEY, delete(file(outside))), RejectionKind::NotFound);
     }
     assert_eq!(cluster.refused_by(KEY, delete(FileRef::Id(private))), RejectionKind::NotFound);
-    // Whether a path is taken outside is not told either.
+    // The result does not reveal whether a path outside the scope exists.
     for outside in ["/private", "/new", "/photos/new", "/photos/2024"] {
         let kind = cluster.refused_by(KEY, mkdir(outside));
         let taken = outside == "/photos/2024";
         assert_eq!(kind, if taken { RejectionKind::AlreadyExists } else { RejectionKind::NotFound }, "{outside}");
     }
 
-    // The directories that lead to it are there, and show the way alone.
+    // Ancestors are visible, but list only the child that leads to the key's directory.
     assert_eq!(cluster.paths_by(KEY, "/"), ["/photos"]);
     assert_eq!(cluster.paths_by(KEY, "/photos"), ["/photos/2024"]);
     assert_eq!(cluster.stat_by(KEY, "/photos").expect("it leads there").access, Access::Read);
@@ -120,7 +119,7 @@ fn a_key_reaches_its_directory_wherever_that_is_moved_and_nothing_else() {
     cluster.by(KEY, relocate("/photos/2024/a", "/photos/2024/new/a")).expect("both are in it");
     assert_eq!(cluster.refused_by(KEY, relocate("/photos/2024/b", "/photos/b")), RejectionKind::NotFound);
     assert_eq!(cluster.refused_by(KEY, relocate("/private", "/photos/2024/p")), RejectionKind::NotFound);
-    // It neither takes its own directory away nor moves it.
+    // A key can neither delete nor move its own directory.
     assert_eq!(cluster.refused_by(KEY, delete(file("/photos/2024"))), RejectionKind::Forbidden);
     assert_eq!(cluster.refused_by(KEY, relocate("/photos/2024", "/photos/2024/x")), RejectionKind::Forbidden);
 
@@ -139,7 +138,7 @@ fn a_key_reaches_its_directory_wherever_that_is_moved_and_nothing_else() {
     cluster.sound();
 }
 
-/// Which is what a link to a file is made of.
+/// A link to a file is such a key.
 #[test]
 fn a_key_to_one_file_reads_that_alone() {
     let mut cluster = Cluster::new();
@@ -173,7 +172,7 @@ fn a_key_that_is_bound_to_no_directory_reaches_what_its_user_does() {
     let write = command::Mkdir { user: BOB, at: theirs("/shared/x"), keeps_nothing: false };
     assert_eq!(cluster.refused_by(KEY, write.clone()), RejectionKind::Forbidden, "he may only read it");
 
-    // One that is bound to what was shared reaches that as long as it is.
+    // A key that is bound to a shared item works only while the share exists.
     cluster.must(make(BOB, OTHER, Some(FileRef::Path(theirs("/shared"))), Permission::Write).into());
     assert_eq!(cluster.all_by(OTHER), ["/shared/b"]);
     let share =
@@ -226,7 +225,7 @@ fn a_key_ends_by_itself_by_being_revoked_and_with_its_account() {
     cluster.key(OTHER, None, Permission::Write);
     cluster.by(KEY, mkdir("/a")).expect("it holds");
     cluster.now += 60_000;
-    // Its time decides, whether or not it was ended yet; and nothing of it is remembered.
+    // The key is invalid after its deadline, even before `Expire` runs. The rejection leaves no idempotency record.
     let operation = Operation {
         user: ADA,
         id: "once".to_owned(),
@@ -376,7 +375,7 @@ fn uploads_and_locks_go_on_within_the_directory_that_they_were_begun_in() {
     cluster.sound();
 }
 
-/// Who may not write by a key sees the lock of the user all the same.
+/// A read-only key still sees its user's lock.
 #[test]
 fn a_lock_of_the_user_holds_whatever_a_key_may() {
     let mut cluster = Cluster::new();
@@ -414,7 +413,7 @@ fn a_link_is_followed_as_often_as_it_says_and_not_once_more() {
         assert_eq!(cluster.run(count(key)).expect_err("there are none").kind, RejectionKind::NotFound);
     }
     assert_eq!(cluster.run(count(AccessKey(9))).expect_err("it is none").kind, RejectionKind::Unauthenticated);
-    // A key that has another door asks for nothing there.
+    // A download link must be read-only, be bound to an item, and allow at least one download.
     let wrong = [
         command::MakeKey { permission: Permission::Write, ..link.clone() },
         command::MakeKey { bound_to: None, ..link.clone() },

@@ -1,4 +1,4 @@
-//! Locks that outlive the right to them, that a detour would pass by, and tokens that nobody would look at.
+//! Locks after a loss of permission, indirect changes of locked files, and stale lock tokens.
 
 use ringmaster_domain::terms::{FileRef, LockProof, NewLock, PathRef};
 use ringmaster_domain::{Command, Fence, FileId, Outcome, Permission, RejectionKind, Sha256, UserId, command, query};
@@ -47,7 +47,7 @@ fn a_token_that_is_sent_has_to_be_that_of_a_lock_that_stands() {
     assert_eq!(update(&mut cluster, ADA, id, Some(never)), Err(RejectionKind::Locked));
     let token = lock(&mut cluster, ADA, id);
     update(&mut cluster, ADA, id, Some(token)).expect("it is the lock's");
-    // It ends, and somebody updates without one.
+    // The lock expires, and the file is updated without a token.
     cluster.now += 60_000;
     cluster.must(command::Expire { limit: 10 }.into());
     update(&mut cluster, ADA, id, None).expect("nothing is locked");
@@ -151,7 +151,7 @@ fn a_directory_stays_while_others_hold_locks_below_it() {
     assert_eq!(cluster.relocate("/d", "/f").expect_err("bob works there").kind, RejectionKind::Locked);
     cluster.delete("/other").expect("nobody works there");
     cluster.sound();
-    // Who may write there, and is not the owner, cannot break a lock.
+    // A writer who is not the owner cannot break a lock.
     share(&mut cluster, "/", Permission::Write);
     let spot = PathRef { owner: Some("ada".to_owned()), ..at("/f") };
     let from = FileRef::Path(PathRef { owner: Some("ada".to_owned()), ..at("/d") });
@@ -179,7 +179,7 @@ fn an_owner_and_an_admin_can_break_a_lock() {
     cluster.must(broken(ADA, file("/a")).into());
     assert_eq!(kind(&mut cluster, broken(ADA, file("/a"))), RejectionKind::NotFound, "there is none any more");
     assert_eq!(update(&mut cluster, BOB, id, Some(token)), Err(RejectionKind::Locked));
-    // Ada is the admin; bob's tree is none of hers, and she breaks a lock there all the same.
+    // As an admin, Ada can break a lock in Bob's tree although she has no access to it.
     let content = cluster.content();
     let write = command::Write::new(BOB, at("/mine"), content);
     let Outcome::Stat(stat) = cluster.must(write.into()) else { panic!("a file") };

@@ -1,4 +1,4 @@
-//! No command of failure and repair touches more than about a thousand rows, and none takes more than it says.
+//! Failure and repair commands enforce their batch limits and touch at most about a thousand rows.
 
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::rows::SweepKind;
@@ -20,7 +20,7 @@ fn copy(server: u64, file: u64) -> CopyAt {
     CopyAt { server_id: ServerId(server), blob_id: BlobId((1000 + file).into()), copy_id: CopyId((file * 10).into()) }
 }
 
-/// Ten servers, and so many files with five copies each, on the first five. Their copies are as `copy` says.
+/// Ten servers, and `files` files with one copy on each of the first five. `copy` returns their ids.
 fn filled(files: u64) -> (Cluster, Vec<ExtentAt>) {
     let mut cluster = Cluster::new();
     for server in 3..=10 {
@@ -111,7 +111,7 @@ fn a_batch_of_records_gets_all_its_copies_anew() {
     assert_eq!(outcome, Outcome::Rehomed { refused: Vec::new() });
     assert!(cluster.touched <= MAX_ROWS, "{}", cluster.touched);
     cluster.sound();
-    // Again: each met another revision.
+    // On a retry, every change finds a newer revision.
     let outcome = cluster.must(Command::Rehome(command::Rehome { changes: changes[1..].to_vec() }));
     assert_eq!(outcome, Outcome::Rehomed { refused: (0..MAX_REHOMES as u32).collect() });
 }
@@ -189,7 +189,7 @@ fn a_walk_owes_so_many_files_at_once() {
     cluster.sound();
 }
 
-/// A late commit must not name what was deleted: the row stays as long as a receipt may.
+/// A late commit must not reference a deleted copy, so the garbage row stays as long as a receipt is valid.
 #[test]
 fn a_garbage_row_outlives_every_receipt_of_its_copy() {
     let mut cluster = Cluster::new();

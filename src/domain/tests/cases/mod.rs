@@ -1,4 +1,4 @@
-//! Single cases of the state machine, where a story would hide the point.
+//! Focused tests of the state machine, for cases that a scenario script would obscure.
 
 mod accounts;
 mod audit;

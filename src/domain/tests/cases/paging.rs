@@ -40,7 +40,7 @@ fn what_is_shared_is_paged_by_what_was_shared() {
     for path in ["/d/1", "/d/2", "/d/sub/3", "/f", "/g"] {
         cluster.write(path);
     }
-    // The directory and, once more, what is below it.
+    // Share a directory and also entries below it.
     for path in ["/g", "/d/2", "/d/sub", "/d", "/f"] {
         cluster.share(path, "bob");
     }
@@ -52,7 +52,7 @@ fn what_is_shared_is_paged_by_what_was_shared() {
         seen.extend(paths(&page));
         assert!(seen.len() < 100, "pages find no end");
         cursor = page.next;
-        // What moves keeps its place by its id.
+        // A moved entry keeps its position, which depends on its id.
         if seen.len() == 2 {
             cluster.relocate("/d", "/moved").expect("ada may move");
         }
@@ -66,7 +66,7 @@ fn what_is_shared_is_paged_by_what_was_shared() {
 #[test]
 fn a_page_that_ends_by_what_it_has_read_has_a_next_one() {
     let mut cluster = Cluster::new();
-    // A walk that goes by the names of one directory alone would show them all on one page.
+    // Each file has its own directory; files in a single directory would not exhaust a page's read budget.
     for number in 0..3_500 {
         cluster.write(&format!("/{number:05}/f"));
     }
@@ -81,7 +81,7 @@ fn a_page_that_ends_by_what_it_has_read_has_a_next_one() {
     }
     assert_eq!(seen, 3_500);
     assert!(pages >= 4, "{pages}");
-    // A prefix goes there at once.
+    // A prefix seeks directly to its range.
     assert_eq!(paths(&all(&cluster, Some("/03499"), None, 10)), ["/03499/f"]);
 }
 
@@ -113,7 +113,7 @@ fn cursors_are_believed_in_nothing() {
         let page = query::all(&cluster.store, ADA, None, Some(wrong), 1).expect("no fault");
         assert_eq!(page.expect_err("no cursor of this list").kind, RejectionKind::InvalidRequest, "{wrong:.20}");
     }
-    // One of another user, or of another prefix, shows no more than the user may see.
+    // A cursor from another user or prefix reveals only entries that the user may see.
     let cursor = all(&cluster, None, None, 1).next.expect("there is more");
     let page = query::all(&cluster.store, BOB, None, Some(&cursor), 10).expect("no fault").expect("bob may list");
     assert!(page.stats.is_empty());

@@ -1,4 +1,4 @@
-//! Which servers a new file goes to.
+//! The choice of servers for a new file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -135,7 +135,7 @@ fn concurrent_writers_spread_evenly() {
         }
         pending.push((chosen, number));
         if pending.len() == WRITERS {
-            // Not in the order in which they began.
+            // Writes commit in a different order than they began.
             let at = usize::try_from(number).expect("small") * 7 % WRITERS;
             let (done, size) = pending.swap_remove(at);
             for (position, id) in done.iter().enumerate() {

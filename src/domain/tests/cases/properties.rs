@@ -1,4 +1,4 @@
-//! What users say of an entry, by names of their own.
+//! User-defined properties of entries.
 
 use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::{Etag, FileRef, LockProof, NewLock, PathRef, Policy, Precondition};
@@ -75,7 +75,7 @@ fn they_are_set_and_removed_together_or_not_at_all() {
         assert_eq!(kind(&mut cluster, wrong.clone()), RejectionKind::InvalidRequest, "{wrong:?}");
     }
     assert_eq!(of(&cluster, "/d/a"), pairs(&[("b", ""), ("c", "3")]));
-    // Nothing of the file itself has changed, and a directory has them as well.
+    // The file itself is unchanged. Directories can have properties too.
     let now = query::stat(&cluster.store, ADA, &file("/d/a")).expect("no fault").expect("it is there");
     assert_eq!(now, before);
     cluster.must(change("/", &[("of", "root")], &[]).into());
@@ -113,7 +113,7 @@ fn who_may_write_sets_them_and_who_may_read_sees_them() {
         RejectionKind::Unauthenticated
     );
 
-    // A lock keeps others out, and an etag names what has to be there.
+    // Locks and ETag preconditions apply.
     cluster
         .must(command::Lock { user: BOB, file: theirs.clone(), lock: NewLock::plain(60_000, Sha256([4; 32])) }.into());
     assert_eq!(kind(&mut cluster, change("/d/a", &[("c", "1")], &[])), RejectionKind::Locked);
@@ -144,7 +144,7 @@ fn they_are_few_and_small() {
         cluster.must(change("/a", &[(&format!("{number}"), "v")], &[]).into());
     }
     assert_eq!(kind(&mut cluster, change("/a", &[("more", "")], &[])), RejectionKind::InvalidRequest);
-    // Those that go make room in the same change, and one that is set anew needs none.
+    // Removing a property frees its slot within the same command, and overwriting a property needs no slot.
     cluster.must(change("/a", &[("more", ""), ("1", "other")], &["0"]).into());
     assert_eq!(of(&cluster, "/a").len(), 64);
     let all: Vec<String> = of(&cluster, "/a").into_iter().map(|(name, _)| name).collect();
@@ -185,7 +185,7 @@ fn they_go_wherever_their_entry_goes() {
     let said = pairs(&[("a", "1"), ("b", "2")]);
     cluster.must(change("/d/a", &[("a", "1"), ("b", "2")], &[]).into());
     cluster.must(change("/d", &[("of", "d")], &[]).into());
-    // A new version, an old one, another place.
+    // Properties survive an update, a version restore and a move.
     let content = cluster.content();
     cluster.must(command::Update { user: ADA, file: file("/d/a"), content, precondition: None, lock: None }.into());
     let back =
@@ -193,13 +193,13 @@ fn they_go_wherever_their_entry_goes() {
     cluster.must(back.into());
     cluster.relocate("/d", "/e").expect("the place is free");
     assert_eq!((of(&cluster, "/e/a"), of(&cluster, "/e")), (said.clone(), pairs(&[("of", "d")])));
-    // A copy has its own from then on.
+    // A copy gets its own, independent properties.
     cluster.must(command::CopyFile::new(ADA, file("/e/a"), at("/copy")).into());
     assert_eq!(of(&cluster, "/copy"), said);
     cluster.must(change("/copy", &[("a", "9")], &["b"]).into());
     assert_eq!((of(&cluster, "/e/a"), of(&cluster, "/copy")), (said.clone(), pairs(&[("a", "9")])));
     cluster.sound();
-    // Out of reach in the trash, and back with what comes back.
+    // Properties are inaccessible in the trash, and return with their entry.
     cluster.must(delete("/e", false).into());
     let gone = query::properties(&cluster.store, ADA, &FileRef::Id(id)).expect("no fault");
     assert_eq!(gone.map_err(|no| no.kind), Err(RejectionKind::NotFound));
@@ -209,7 +209,7 @@ fn they_go_wherever_their_entry_goes() {
     let trash = query::trash(&cluster.store, ADA, None, 10).expect("no fault").expect("an account");
     cluster.must(command::RestoreTrashed { user: ADA, file_id: trash.entries[0].file_id, to: None }.into());
     assert_eq!((of(&cluster, "/e/a"), of(&cluster, "/e")), (said, pairs(&[("of", "d")])));
-    // With the entry they end: at once, and by the reaper.
+    // Properties are deleted with their entry, either immediately or by the reaper.
     cluster.must(delete("/copy", true).into());
     assert_eq!(rows(&cluster), 3);
     cluster.must(delete("/e", false).into());
@@ -234,7 +234,7 @@ fn many_entries_with_all_that_they_may_have_go_in_bounded_steps() {
     for number in 0..40 {
         let path = format!("/d/{number}/a");
         cluster.write(&path);
-        // Behind one that goes in several steps.
+        // This entry follows an entry that takes several steps to reap.
         cluster.write(&format!("/d/{number}/b"));
         for _ in 0..9 {
             let content = cluster.content();
@@ -245,7 +245,7 @@ fn many_entries_with_all_that_they_may_have_go_in_bounded_steps() {
         cluster.must(change(&format!("/d/{number}"), &set, &[]).into());
         assert!(cluster.touched <= 70, "{}", cluster.touched);
     }
-    // One alone goes at once, and much of it does not.
+    // A single file is removed immediately; a large tree is left to the reaper.
     cluster.write("/alone");
     cluster.must(change("/alone", &set, &[]).into());
     cluster.must(delete("/alone", true).into());

@@ -1,4 +1,4 @@
-//! Accounts that are disabled, and accounts that go, with everything that they had.
+//! Disabling accounts, and removing them with all their data.
 
 use ringmaster_domain::response::{Access, Outcome, Stat};
 use ringmaster_domain::terms::{FileRef, NewLock, PasswordProof, PathRef, Policy};
@@ -9,7 +9,7 @@ use ringmaster_domain::{
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
 
 const EVE: UserId = UserId(3);
-/// What one command may touch.
+/// Maximum number of rows that one command may touch.
 const MAX_ROWS: usize = 1100;
 
 fn kind(cluster: &mut Cluster, command: impl Into<Command>) -> RejectionKind {
@@ -44,7 +44,7 @@ fn remove(heir: Option<&str>) -> command::RemoveAccount {
     command::RemoveAccount { user: ADA, username: "bob".to_owned(), heir: heir.map(str::to_owned) }
 }
 
-/// With eve, versions and the trash.
+/// A cluster with the third user Eve, and with versions and the trash enabled.
 fn three() -> Cluster {
     let mut cluster = Cluster::new();
     cluster.signup("eve");
@@ -53,7 +53,7 @@ fn three() -> Cluster {
     cluster
 }
 
-/// Goes on until the account is gone, a few rows at a time, and is sound on the way.
+/// Runs `HandOver` in batches until Bob's account is gone, and checks the invariants after each step.
 fn finish(cluster: &mut Cluster, limit: u32, mut between: impl FnMut(&mut Cluster, usize)) -> usize {
     for step in 0..10_000 {
         let Outcome::Progress { more, .. } = cluster.must(command::HandOver { limit }.into()) else {
@@ -105,7 +105,7 @@ fn who_is_disabled_does_nothing_and_has_everything_still() {
         assert_eq!(kind(&mut cluster, command), RejectionKind::Unauthenticated, "what was under way, too");
     }
     assert!(stat(&cluster, BOB, &FileRef::Id(id)).is_none());
-    // Others go on with what he shared, and an admin finds it.
+    // Bob's shares keep working, and an admin can find his files.
     assert_eq!(stat(&cluster, EVE, &FileRef::Id(id)).map(|stat| stat.access), Some(Access::Write));
     lock(&mut cluster, EVE, id);
     cluster.must(command::BreakLock { user: ADA, file: of_bob("/a") }.into());
@@ -116,7 +116,7 @@ fn who_is_disabled_does_nothing_and_has_everything_still() {
     assert!(session(&cluster).is_none(), "what has ended stays ended");
     cluster.must(begin("hash").into());
     assert!(stat(&cluster, BOB, &file("/a")).is_some());
-    // Another admin, who may be unmade by another one alone.
+    // An admin can only be demoted by another admin.
     cluster.must(set(ADA, "bob", None, Some(true)).into());
     assert_eq!(kind(&mut cluster, set(BOB, "bob", None, Some(false))), RejectionKind::Forbidden);
     cluster.must(set(BOB, "ada", None, Some(false)).into());
@@ -154,7 +154,7 @@ fn a_password_is_set_by_a_code_once_and_in_its_time() {
     cluster.sound();
 }
 
-/// All that bob can have: a tree with versions, locks, grants of his and to him, values of his own, the trash, an upload.
+/// Bob has a tree with versions, locks, given and received grants, retention settings, a trashed file and an upload.
 fn rich() -> (Cluster, FileId) {
     let mut cluster = three();
     for number in 0..40 {
@@ -223,7 +223,7 @@ fn an_heir_gets_everything_as_it_was() {
         cluster.must(remove(Some("eve")).into());
         assert!(cluster.touched <= 40, "{}", cluster.touched);
         cluster.sound();
-        // It is hers at once.
+        // The heir owns the files immediately.
         let steps = finish(&mut cluster, limit, |cluster, step| {
             let seen = stat(cluster, EVE, &FileRef::Id(id)).expect("it is hers");
             assert_eq!((seen.access, seen.path.to_string().as_str()), (Access::Owner, "/bob-2/d0/shared"));
@@ -248,19 +248,19 @@ fn an_heir_gets_everything_as_it_was() {
         let usage = query::usage(&cluster.store, EVE).expect("no fault");
         let more = if steps > 2 { 1 } else { 0 };
         assert_eq!((usage.files, usage.bytes), (44 + more, 470 + 10 * more), "{usage:?}");
-        // Of him nothing is left.
+        // None of Bob's rows remain.
         for table in [Table::Removals, Table::Uploads, Table::Trash, Table::Invites] {
             assert_eq!(cluster.store.scan(table, &[], None, 1).expect("no fault"), [], "{table:?}");
         }
-        // Whose it is was checked with the rest.
+        // The invariant check has already verified the row's owner.
         assert_eq!(cluster.store.scan(Table::Retention, &[], None, 10).expect("no fault").len(), 1);
         assert_eq!(cluster.store.scan(Table::LocksByOwner, &[], None, 10).expect("no fault").len(), 1, "ada's");
         let theirs = stat(&cluster, EVE, &file("/theirs")).expect("hers");
         assert_eq!(theirs.lock, None, "his lock on another's file went with him");
-        // The name is free, and who takes it is nobody's heir.
+        // The username is free, and a new account with that name inherits nothing.
         cluster.signup("bob");
         assert!(stat(&cluster, UserId(4), &FileRef::Id(id)).is_none());
-        // What could not be moved meanwhile can be.
+        // The restrictions that applied during the handover are lifted.
         let delete = command::Delete {
             user: EVE,
             file: file("/bob-2"),
@@ -302,7 +302,7 @@ fn nothing_is_moved_or_removed_that_the_walk_would_miss() {
     }
     let by_ada = moved(ADA, FileRef::Id(id), into("/bob/d0/moved"));
     assert_eq!(kind(&mut cluster, command::Move { break_locks: false, ..by_ada }), RejectionKind::Locked);
-    // By the old name nothing is reached, nor made.
+    // Nothing can be accessed or created under the old username.
     let at_bob = PathRef { owner: Some("bob".to_owned()), path: FilePath::parse("/new").expect("a path") };
     assert_eq!(
         kind(&mut cluster, command::Mkdir { user: ADA, at: at_bob, keeps_nothing: false }),
@@ -312,7 +312,7 @@ fn nothing_is_moved_or_removed_that_the_walk_would_miss() {
     let share =
         command::Share { user: EVE, file: file("/theirs"), with: "bob".to_owned(), permission: Permission::Read };
     assert_eq!(kind(&mut cluster, share), RejectionKind::NotFound);
-    // The heir stays until it is done, and no backup is taken of halves.
+    // Until the handover is done, the heir cannot be removed and no backup can start.
     let heir = command::RemoveAccount { user: ADA, username: "eve".to_owned(), heir: None };
     assert_eq!(kind(&mut cluster, heir), RejectionKind::TooManyRequests);
     let hold = command::Hold { hold_id: HoldId(1), ttl_ms: 60_000, renew: false };
@@ -355,7 +355,7 @@ fn without_an_heir_it_is_in_the_trash_of_the_admin() {
     }
 }
 
-/// Its time comes while it is handed over.
+/// The trashed tree becomes due for reaping during the handover.
 #[test]
 fn what_leaves_the_trash_meanwhile_is_counted_right() {
     let (mut cluster, _) = rich();

@@ -1,4 +1,4 @@
-//! For how long a directory keeps what is below it.
+//! Per-directory retention of old versions and trash.
 
 use ringmaster_domain::query::RetentionStat;
 use ringmaster_domain::rows::Retention;
@@ -11,7 +11,7 @@ use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
 
 const DAY: u64 = 24 * 60 * 60 * 1000;
 
-/// One that keeps two versions for ten days, and what was deleted for five.
+/// A cluster that keeps two versions for ten days, and deleted entries for five.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::new();
     let policy = Policy { versions_keep: 2, versions_ms: 10 * DAY, trash_ms: 5 * DAY, ..Policy::default() };
@@ -45,7 +45,7 @@ fn kept(cluster: &Cluster, path: &str) -> Vec<(u64, u64)> {
     page.versions.iter().filter_map(|old| Some((old.version.0, days(old.kept_until?.0)))).collect()
 }
 
-/// What is in ada's trash, with the days for which each is kept.
+/// The entries in Ada's trash, with the days for which each is kept.
 fn trash(cluster: &Cluster) -> Vec<(String, u64)> {
     let page = query::trash(&cluster.store, ADA, None, 100).expect("no fault").expect("an account");
     let row = |entry: query::TrashStat| (entry.path.to_string(), (entry.kept_until.0 - cluster.now) / DAY);
@@ -112,14 +112,14 @@ fn a_root_says_it_for_the_whole_tree_and_of_no_other() {
     assert_eq!(trash(&cluster), []);
     let bobs = query::retention(&cluster.store, BOB, &file("/")).expect("no fault").expect("his own");
     assert_eq!(bobs.versions_keep, 2);
-    // An admin's policy counts again where nothing is said any more.
+    // The cluster's policy applies again once the settings are cleared.
     cluster.must(set("/", None, None, None).into());
     assert_eq!((rows(&cluster), asked(&cluster, "/").trash_ms), (0, 5 * DAY));
     cluster.must(set("/", None, None, None).into());
     cluster.sound();
 }
 
-/// Also for what comes back from an older version, and for who may write in another's tree.
+/// Retention also applies when an old version is restored, and to writers in another user's tree.
 #[test]
 fn a_return_keeps_by_where_the_file_is_whoever_brings_it_back() {
     let mut cluster = cluster();
@@ -147,7 +147,7 @@ fn a_return_keeps_by_where_the_file_is_whoever_brings_it_back() {
     };
     cluster.must(delete.into());
     assert_eq!(trash(&cluster), [("/d/a".to_owned(), 5)]);
-    // Who may write there sees what counts, and does not say it.
+    // A writer can read the effective retention, but cannot set it.
     let of_others = command::SetRetention { user: BOB, directory: theirs, ..set("/", Some(1), None, None) };
     assert_eq!(kind(&mut cluster, of_others.clone()), RejectionKind::NotFound);
     let directory = FileRef::Path(ringmaster_domain::terms::PathRef { owner: Some("ada".to_owned()), ..at("/d") });
@@ -156,7 +156,7 @@ fn a_return_keeps_by_where_the_file_is_whoever_brings_it_back() {
     assert_eq!(kind(&mut cluster, command::SetRetention { directory, ..of_others }), RejectionKind::Forbidden);
 }
 
-/// `until` is fixed at the deletion for all below, by what counts for the directory itself.
+/// A deletion fixes `until` for the whole subtree, from the effective retention of the deleted directory.
 #[test]
 fn a_directory_goes_by_its_own_values_and_those_below_it_count_no_more() {
     let mut cluster = cluster();
@@ -179,7 +179,7 @@ fn a_directory_goes_by_its_own_values_and_those_below_it_count_no_more() {
     assert_eq!(listed, [("/d".to_owned(), Some(365 * DAY)), ("/d/e".to_owned(), Some(DAY))]);
     cluster.sound();
 
-    // With the directory its row goes, whether it is removed at once or by the reaper.
+    // The retention row is deleted with its directory, either immediately or by the reaper.
     let forever = |path: &str| command::Delete {
         user: ADA,
         file: file(path),
@@ -219,7 +219,7 @@ fn a_move_takes_a_directorys_values_along_and_a_file_goes_by_where_it_hangs() {
     cluster.sound();
 }
 
-/// Fewer than before: the next update drops what is too much, in bounded steps.
+/// After the limit is lowered, updates drop the surplus versions in bounded steps.
 #[test]
 fn lower_values_count_from_the_next_update_on() {
     let mut cluster = cluster();
@@ -236,7 +236,7 @@ fn lower_values_count_from_the_next_update_on() {
         assert_eq!(kept(&cluster, "/d/a").len(), left);
         cluster.sound();
     }
-    // What is there makes room for what comes, where none is kept.
+    // If no version is kept, the replaced content frees quota for the new content.
     cluster.must(set("/d", None, Some(0), None).into());
     let used = query::usage(&cluster.store, ADA).expect("no fault").bytes;
     cluster.must(command::SetQuota { user: ADA, max_bytes: Some(used), max_files: None }.into());
@@ -249,7 +249,7 @@ fn lower_values_count_from_the_next_update_on() {
     cluster.sound();
 }
 
-/// What was to be kept for long is older than much that has ended since.
+/// The long-lived versions are older than many versions that have expired since.
 #[test]
 fn what_has_ended_in_between_keeps_no_version_that_is_too_many() {
     let mut cluster = cluster();
@@ -316,7 +316,7 @@ fn the_directories_that_say_it_are_few() {
     let refused = cluster.run(set("/100", Some(1), None, None).into()).expect_err("too many");
     assert_eq!(refused.kind, RejectionKind::QuotaExceeded);
     assert!(refused.detail.contains("retention rules"), "{}", refused.detail);
-    // One that is among them can be changed, and one that is cleared makes room.
+    // At the limit, existing settings can still be changed, and clearing them frees a slot.
     cluster.must(set("/007", Some(2), None, None).into());
     cluster.must(set("/007", None, None, None).into());
     cluster.must(set("/100", Some(1), None, None).into());
@@ -341,7 +341,7 @@ fn the_directories_that_say_it_are_few() {
     cluster.sound();
 }
 
-/// What a restore may not bring is said by its check alone: see `domain_faults`.
+/// Tests only `check`. The `faults` tests cover invalid rows in a restore.
 #[test]
 fn a_row_of_no_directory_is_found() {
     use ringmaster_domain::{Store as _, check};

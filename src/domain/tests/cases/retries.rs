@@ -1,4 +1,4 @@
-//! Changes whose names a node made: they say themselves when they are forgotten.
+//! Node-generated idempotency keys, which carry their own expiry time.
 
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::terms::Operation;
@@ -46,7 +46,7 @@ fn kind(answer: CommandResult) -> Result<Outcome, RejectionKind> {
     answer.map_err(|no| no.kind)
 }
 
-/// Each row more is one more for every change that anybody makes.
+/// Any additional row would be written by every change.
 #[test]
 fn a_name_that_a_node_made_costs_one_row_and_a_clients_two() {
     let mut cluster = Cluster::new();
@@ -88,7 +88,7 @@ fn a_retry_hears_the_first_answer_until_the_name_runs_out_and_does_nothing_after
     assert_eq!(kind(cluster.propose(another)), Err(RejectionKind::IdempotencyKeyReused));
     cluster.sound();
 
-    // Before what has run out is deleted, and after.
+    // Both before and after the expired records are deleted.
     cluster.now += 1;
     cluster.must(delete("/a"));
     for _ in 0..2 {
@@ -113,7 +113,7 @@ fn a_name_that_would_hardly_ever_run_out_is_refused() {
     assert_eq!(rows(&cluster, Table::Expiries), 0);
 }
 
-/// Each is one row, so as many of them end at once as there may be.
+/// Each key is a single row, so one `Expire` removes as many keys as its limit allows.
 #[test]
 fn names_that_have_run_out_end_in_batches() {
     let mut cluster = Cluster::new();
@@ -125,7 +125,7 @@ fn names_that_have_run_out_end_in_batches() {
     for rows in [500, 100] {
         let ended = cluster.must(Command::Expire(command::Expire { limit: u32::MAX }));
         assert_eq!(ended, Outcome::Progress { rows, more: rows == 500 });
-        // With the clock and the mark.
+        // The two extra rows are the clock and the cursor.
         assert!(cluster.touched <= rows as usize + 2, "{}", cluster.touched);
         cluster.sound();
     }

@@ -1,4 +1,4 @@
-//! Who has access to what, as its owner and as its receiver see it.
+//! Shares, as the owner and the recipient see them.
 
 use ringmaster_domain::terms::FileRef;
 use ringmaster_domain::{Permission, RejectionKind, Version, command, query};
@@ -86,7 +86,7 @@ fn share_with_bob(path: &str) -> ringmaster_domain::Command {
     command::Share { user: ADA, file: file(path), with: "bob".to_owned(), permission: Permission::Read }.into()
 }
 
-/// What waits for bob's answer.
+/// The shares that Bob has not yet accepted or declined.
 fn waiting(cluster: &Cluster) -> Vec<(ringmaster_domain::FileId, String)> {
     let found = query::waiting(&cluster.store, BOB).expect("no fault").expect("he may ask");
     found.into_iter().map(|share| (share.file_id, share.name)).collect()
@@ -106,10 +106,10 @@ fn a_strangers_share_gives_nothing_until_it_is_accepted() {
     let reads = |cluster: &Cluster| query::stat(&cluster.store, BOB, &FileRef::Id(id)).expect("no fault").is_ok();
     assert!(!reads(&cluster));
     cluster.sound();
-    // What is shared anew is no way around the answer.
+    // Sharing again does not bypass acceptance.
     cluster.must(share_with_bob("/1"));
     assert!(!reads(&cluster));
-    // What its owner has thrown away waits no more, and does again when it is back.
+    // A share is not pending while its item is deleted, and is pending again after a restore.
     cluster.delete("/1").expect("it is hers");
     assert_eq!(waiting(&cluster), []);
     cluster.write("/1");
@@ -122,7 +122,7 @@ fn a_strangers_share_gives_nothing_until_it_is_accepted() {
     cluster.must(share_with_bob("/1"));
     assert_eq!(waiting(&cluster), [], "he has accepted it");
 
-    // Strangers take no more than their part of the room, and who is in a group with him is none.
+    // Pending shares may use only part of the share limit. Shares from members of Bob's groups need no acceptance.
     for number in 2..102 {
         cluster.must(share_with_bob(&format!("/{number}")));
     }

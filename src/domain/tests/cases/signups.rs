@@ -1,4 +1,4 @@
-//! What strangers leave behind where anybody may make an account: nothing.
+//! With open signup, unused accounts expire and leave no rows behind.
 
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::terms::{Admission, Operation, Policy};
@@ -8,10 +8,10 @@ use crate::cases::cluster::{ADA, Cluster, at, file};
 
 const HOUR: u64 = 60 * 60 * 1000;
 const DAY: u64 = 24 * HOUR;
-/// Longer than an unused account stays after its last login has ended.
+/// Longer than an unused account is kept after its last session has ended.
 const WHILE: u64 = 8 * DAY;
 
-/// By a request, as a node sends it on.
+/// Signs up under an operation, as a node proposes a client's request.
 fn enroll(cluster: &mut Cluster, name: &str) -> UserId {
     let command = command::Enroll { username: name.to_owned(), password_hash: "hash".to_owned(), by: Admission::Open };
     let operation = Operation {
@@ -42,7 +42,7 @@ fn mkdir(user: UserId, path: &str) -> Command {
     command::Mkdir { user, at: at(path), keeps_nothing: false }.into()
 }
 
-/// All that the leader does by itself as time goes by.
+/// Runs the leader's periodic `Expire` and `Reap` jobs to completion.
 fn tidy(cluster: &mut Cluster) {
     for command in
         [Command::from(command::Expire { limit: 500 }), command::Reap { limit: 1000, ..Default::default() }.into()]
@@ -54,14 +54,14 @@ fn tidy(cluster: &mut Cluster) {
     cluster.sound();
 }
 
-/// Rows by table, without the audit, which is bounded by itself, and the marks of how far things were worked off.
+/// Row counts by table, except for the audit log, which has its own limit, and `Meta`, which holds the cursors of jobs.
 fn rows(cluster: &Cluster) -> Vec<(Table, usize)> {
     let tables = Table::KNOWN.into_iter().filter(|table| !matches!(table, Table::Audit | Table::Meta));
     let count = |table| cluster.store.scan(table, &[], None, usize::MAX).expect("no fault").len();
     tables.map(|table| (table, count(table))).collect()
 }
 
-/// What somebody does with the account, or for it.
+/// An action that is taken by or for an account.
 type Give = fn(&mut Cluster, UserId);
 
 fn is_there(cluster: &Cluster, name: &str) -> bool {
@@ -74,7 +74,7 @@ fn a_day_of_signups_and_logins_of_strangers_leaves_the_index_no_larger() {
     let before = rows(&cluster);
     let mut strangers = 0;
     for _ in 0..24 {
-        // What three addresses may do at one node.
+        // The hourly limit for three addresses at one node.
         for _ in 0..60 {
             strangers += 1;
             let user = enroll(&mut cluster, &format!("stranger-{strangers}"));
@@ -149,7 +149,7 @@ fn an_account_stays_that_has_anything_or_was_given_anything() {
         assert!(is_there(&cluster, name), "{name}");
     }
     assert!(!is_there(&cluster, "nothing"));
-    // Who had something once is no stranger any more.
+    // An account that once owned something no longer counts as unused.
     cluster.must(
         command::SetAccount { user: ADA, username: "disabled".to_owned(), disabled: Some(false), admin: None }.into(),
     );
@@ -158,7 +158,7 @@ fn an_account_stays_that_has_anything_or_was_given_anything() {
     assert!(is_there(&cluster, "disabled"));
 }
 
-/// It reads the accounts at another time than their directories.
+/// A backup reads accounts and their directories at different times.
 #[test]
 fn no_account_goes_while_a_backup_is_taken() {
     let mut cluster = Cluster::new();

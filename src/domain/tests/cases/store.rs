@@ -1,4 +1,4 @@
-//! An overlay is a store like any other.
+//! An overlay behaves like a plain store.
 
 use proptest::prelude::*;
 
@@ -41,7 +41,7 @@ fn write(store: &mut dyn Store, changes: Vec<(Table, Vec<u8>, Option<Vec<u8>>)>)
 }
 
 proptest! {
-    /// Two overlays over a base against one plain store.
+    /// Compares two nested overlays with one plain store.
     #[test]
     fn an_overlay_reads_like_a_plain_store(rounds in proptest::collection::vec(proptest::collection::vec(step(), 0..40), 1..4)) {
         let mut plain = MemoryStore::new();
@@ -95,7 +95,7 @@ proptest! {
     }
 }
 
-/// More rows were deleted in the overlay than one look at the base reads.
+/// The overlay has deleted more rows than one scan of the base returns.
 #[test]
 fn a_scan_passes_over_many_deleted_rows() {
     let mut base = MemoryStore::new();

@@ -1,4 +1,4 @@
-//! Walks over all files come to an end, whatever happens meanwhile.
+//! Sweeps over all files terminate despite concurrent changes.
 
 use ringmaster_domain::placement::LevelBy;
 use ringmaster_domain::plan::{Observed, Task, Window};
@@ -14,7 +14,7 @@ fn start() -> Command {
     command::StartSweep { kind: SweepKind::Copies }.into()
 }
 
-/// The next window of the walk, of a few files.
+/// The sweep's next window, which covers a few files.
 fn window(cluster: &Cluster) -> Option<Window> {
     let observed = Observed { now: ClusterTime(cluster.now), room: 1, ..Observed::default() };
     let tasks = plan(&cluster.store, &observed).expect("no fault in memory").tasks;
@@ -52,7 +52,7 @@ fn a_walk_ends_though_a_server_joins_at_every_step() {
         cluster.sound();
     }
     assert!(passes >= 3, "{passes} passes in 60 steps, each of up to 16 files");
-    // Nobody joins any more: the pass ends, the one that was asked for meanwhile as well, and then there is none.
+    // Once no more servers join, the current pass and the queued pass finish, and no sweep remains.
     let mut steps = 0;
     while let Some(window) = window(&cluster) {
         cluster.must(advance(window));
@@ -68,7 +68,7 @@ fn what_is_asked_for_during_a_walk_is_done_after_it() {
     cluster.must(start());
     let first = window(&cluster).expect("the walk begins");
     cluster.must(start());
-    // What is in the works is taken, and the walk goes on from there.
+    // The window in flight is accepted, and the sweep continues from there.
     cluster.must(advance(first.clone()));
     let second = window(&cluster).expect("the walk goes on");
     assert_eq!((second.since, second.done), (first.since, false));

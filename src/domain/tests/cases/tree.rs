@@ -42,7 +42,7 @@ fn no_move_makes_a_path_too_deep_or_too_long() {
     cluster.sound();
 }
 
-/// A directory that moved passes the depth of what is below it on to its new ancestors.
+/// A moved directory propagates the depth of its subtree to its new ancestors.
 #[test]
 fn depth_is_known_along_moves() {
     let mut cluster = Cluster::new();

@@ -1,11 +1,11 @@
-//! How much there is of whom, as it is asked before anything is moved.
+//! Usage per user, and the quota checks that precede a transfer.
 
 use ringmaster_domain::terms::{FileRef, Policy};
 use ringmaster_domain::{FileId, RejectionKind, UserId, command, query};
 
 use crate::cases::cluster::{ADA, BOB, Cluster, at, file};
 
-/// What the look ahead says of a new file, and what the commit says of the same: the size of a content is 10.
+/// Writes a new file of 10 bytes. Returns the results of the precheck and of the commit.
 fn write_of_ten(cluster: &mut Cluster, path: &str) -> (Result<u64, RejectionKind>, Result<(), RejectionKind>) {
     let ahead =
         query::precheck_write(&cluster.store, ADA, &at(path), None, &[], 10).expect("no fault").map_err(|no| no.kind);
@@ -33,7 +33,7 @@ fn what_is_looked_at_before_is_what_is_committed() {
         cluster.must(bound(29).into());
         assert_eq!(write_of_ten(&mut cluster, "/b"), (Ok(19), Ok(())));
         assert_eq!(write_of_ten(&mut cluster, "/c"), (over.map(|()| 0), over), "one byte too many");
-        // Where no version is kept, what is there makes room for what comes.
+        // If no version is kept, the replaced content frees quota for the new content.
         let (ahead, done) = update_of_ten(&mut cluster, "/a");
         let expected = if keep == 0 { (Ok(19), Ok(())) } else { (over.map(|()| 0), over) };
         assert_eq!((ahead, done), expected, "{keep} versions kept");
@@ -42,7 +42,7 @@ fn what_is_looked_at_before_is_what_is_committed() {
         cluster.must(bound(0).into());
         assert_eq!(write_of_ten(&mut cluster, "/d"), (over.map(|()| 0), over), "one file too many");
         assert_eq!(update_of_ten(&mut cluster, "/a"), (Ok(u64::MAX), Ok(())));
-        // A bound below what there is: nothing comes in, also not what brings no byte.
+        // A quota below the current usage rejects every write, even if it adds no bytes.
         cluster.must(bound(1).into());
         let ahead = query::precheck_write(&cluster.store, ADA, &at("/e"), None, &[], 0).expect("no fault");
         assert_eq!(ahead.map_err(|no| no.kind), over.map(|()| 0), "one file too many");

@@ -1,4 +1,4 @@
-//! What a file was, what was deleted, what is copied, and whose it all is.
+//! Old versions, the trash, copies and quotas.
 
 use ringmaster_domain::response::Stat;
 use ringmaster_domain::rows::Usage;
@@ -114,11 +114,11 @@ fn as_many_versions_are_kept_as_the_policy_says_and_as_long() {
     assert_eq!(kept(&cluster, "/a"), [5, 4, 3, 2]);
     assert_eq!(rows(&cluster, Table::Garbage), 2, "the first version's copies");
     assert_eq!(usage(&cluster, ADA), (40, 1));
-    // One that is kept no more, one that never was, and the one that is there.
+    // A pruned version, a nonexistent version, and the current version.
     assert_eq!(kind(&mut cluster, back(1)), RejectionKind::NotFound);
     assert_eq!(kind(&mut cluster, back(9)), RejectionKind::NotFound);
     assert_eq!(kind(&mut cluster, back(5)), RejectionKind::InvalidRequest);
-    // Two come to their end.
+    // Two versions expire.
     cluster.now = 3000 + DAY;
     end_all(&mut cluster);
     assert_eq!(kept(&cluster, "/a"), [5, 4]);
@@ -142,7 +142,7 @@ fn an_old_version_comes_back_as_a_new_one() {
     assert_eq!((content.version, content.content_id), (Version(3), first.content_id));
     assert_eq!(rows(&cluster, Table::Garbage), garbage, "no byte is moved");
     cluster.sound();
-    // It is named twice, and stays when the older name goes.
+    // The content has two references, and survives the removal of the older one.
     update(&mut cluster, "/a");
     update(&mut cluster, "/a");
     assert_eq!(kept(&cluster, "/a"), [5, 4, 3]);
@@ -150,7 +150,7 @@ fn an_old_version_comes_back_as_a_new_one() {
     let read =
         query::stat_version(&cluster.store, ADA, &file("/a"), Version(3)).expect("no fault").expect("it is kept");
     assert_eq!(read.content.expect("a file").content_id, first.content_id);
-    // A lock keeps others out, and its holder may.
+    // Only the lock's holder may restore a version of a locked file.
     let lock = command::Lock { user: ADA, file: file("/a"), lock: NewLock::plain(60_000, Sha256([4; 32])) };
     cluster.must(lock.into());
     assert_eq!(kind(&mut cluster, back(3)), RejectionKind::Locked);
@@ -211,7 +211,7 @@ fn what_was_deleted_comes_back_with_all_that_is_below_it_and_all_grants() {
     assert_eq!((trash(&cluster, ADA), trash(&cluster, BOB)), (vec![(directory, "/d".to_owned())], vec![]));
     cluster.sound();
 
-    // Not who it was shared with, not what is below, not onto what is there.
+    // Rejected: a restore by a share's recipient, of a descendant, or onto an existing path.
     assert_eq!(kind(&mut cluster, from_trash(BOB, directory, None)), RejectionKind::NotFound);
     assert_eq!(kind(&mut cluster, from_trash(ADA, inner, None)), RejectionKind::NotFound);
     cluster.write("/d");
@@ -263,7 +263,7 @@ fn a_quota_lets_nothing_in_and_everything_out() {
     };
     assert_eq!(over(&mut cluster), Err(RejectionKind::QuotaExceeded));
     assert_eq!(kind(&mut cluster, copy("/a", "/c")), RejectionKind::QuotaExceeded);
-    // A user's own bounds go before the policy's; those below what there is take nothing away.
+    // A user's own quota overrides the policy. A quota below the current usage deletes nothing.
     cluster.must(command::SetQuota { user: ADA, max_bytes: Some(15), max_files: Some(0) }.into());
     assert_eq!(over(&mut cluster), Err(RejectionKind::QuotaExceeded));
     let content = cluster.content();
@@ -273,7 +273,7 @@ fn a_quota_lets_nothing_in_and_everything_out() {
     assert_eq!(over(&mut cluster), Err(RejectionKind::QuotaExceeded));
     cluster.must(command::SetQuota { user: ADA, max_bytes: Some(20), max_files: None }.into());
     over(&mut cluster).expect("there is room");
-    // In another's tree it is the owner's that counts.
+    // In another user's tree, the owner's quota applies.
     let share = command::Share { user: ADA, file: file("/"), with: "bob".to_owned(), permission: Permission::Write };
     cluster.must(share.into());
     let content = cluster.content();

@@ -1,4 +1,4 @@
-//! Every command, with anything in its fields.
+//! Generates every command, with arbitrary field values.
 
 mod buckets;
 mod history;
@@ -268,7 +268,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         60 => command::TouchSession { token_hash: s.sha256() }.into(),
         61 => {
             let (user, proof, keep) = (s.user(), s.password_proof(), s.maybe(Source::sha256));
-            // Often the same again, so that what goes by it goes on.
+            // Usually keep the same hash, so that commands that depend on it still succeed.
             let password_hash = if s.one_in(4) { s.text() } else { "hash".to_owned() };
             command::SetPassword { user, password_hash, proof, keep }.into()
         }
@@ -279,7 +279,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
         }
         64 => {
             let (user, username) = (s.user(), s.text());
-            // Most of the other commands are of users who may act.
+            // Rarely disable an account, because most other commands need an enabled user.
             let disabled = s.one_in(4).then(|| s.one_in(4));
             command::SetAccount { user, username, disabled, admin: s.maybe(Source::flag) }.into()
         }
@@ -374,7 +374,7 @@ pub(crate) fn command(s: &mut Source<'_>) -> Command {
             lock: s.lock_proof(),
         }
         .into(),
-        // The one after it would stop this program in the log, by its frame.
+        // In a real log, the frame of a schema beyond the newest would stop this program.
         _ => command::RaiseSchema { to: command::Raised(Schema(s.number() % (Schema::NEWEST.0 + 2))) }.into(),
     }
 }
@@ -400,7 +400,7 @@ fn policy_values(s: &mut Source<'_>) -> ringmaster_domain::PolicyAsked {
     ringmaster_domain::PolicyAsked { copies, min_copies, trash_ms, ..Default::default() }
 }
 
-/// One of two data keys, mostly.
+/// Usually one of two data keys.
 fn wrapped(s: &mut Source<'_>) -> WrappedKey {
     WrappedKey { by: SecretId(s.pick(2)), sealed: if s.one_in(4) { bytes(s) } else { vec![1] } }
 }
@@ -409,7 +409,7 @@ fn rotation(s: &mut Source<'_>) -> Rotation {
     Rotation { to: s.flag().then(|| SecretId(s.pick(2))) }
 }
 
-/// Mostly one of two, which no user has.
+/// Usually one of two names that no user has.
 fn group(s: &mut Source<'_>) -> String {
     if s.one_in(4) { s.text() } else { format!("group{}", s.pick(2)) }
 }

@@ -1,4 +1,4 @@
-//! A store that counts what is asked of it.
+//! A store that counts reads and writes.
 
 use std::cell::Cell;
 
@@ -8,9 +8,9 @@ use ringmaster_domain::{Fault, MemoryStore, ReadStore, Scope, Store, Table};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Work {
     pub(crate) gets: usize,
-    /// Of tables that are held in memory.
+    /// Gets from tables that are held in memory.
     pub(crate) held: usize,
-    /// Rows that scans gave.
+    /// Rows that scans returned.
     pub(crate) scanned: usize,
     /// Rows that were put or deleted.
     pub(crate) changed: usize,
@@ -29,7 +29,7 @@ pub(crate) struct Counting {
 }
 
 impl Counting {
-    /// What was done since it was asked last.
+    /// Returns the counts and resets them.
     pub(crate) fn take(&self) -> Work {
         self.work.take()
     }

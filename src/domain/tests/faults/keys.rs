@@ -1,4 +1,4 @@
-//! What programs may not do: a table of every command that there is and of access keys that do not allow it.
+//! Runs every command with access keys that do not allow it.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use crate::faults::stage::Stage;
 
 const USERS: u64 = 3;
 
-/// What the keys of each user let a program do.
+/// The scopes of each user's keys.
 #[derive(Clone, Copy)]
 enum Kind {
     /// Read everything.
@@ -33,7 +33,7 @@ fn key(user: u64, kind: Kind) -> AccessKey {
 /// Three users with a key of each kind.
 fn with_keys() -> Stage {
     let mut stage = busy();
-    // Ids that other commands name are given before.
+    // Use up the low ids first, because generated commands refer to them.
     for number in 0..10 {
         let path = FilePath::parse(&format!("/filler/{number}")).expect("the path is valid");
         stage
@@ -83,8 +83,8 @@ fn allows(kind: Kind, command: &Command) -> bool {
     )
 }
 
-/// Every command, with anything in it, is sent by the keys of all users and then by its user. The keys that do not allow it
-/// change nothing, whatever the command is.
+/// Every command, with arbitrary fields, is sent with the keys of all users and then without a key. A key that does not
+/// allow the command must change nothing.
 #[test]
 fn no_command_goes_beyond_its_access_key() {
     let mut seed = 7_u64;
@@ -118,7 +118,7 @@ fn no_command_goes_beyond_its_access_key() {
             }
         }
     }
-    // Otherwise it would show little.
+    // The test proves little unless the commands are accepted without a key.
     let missing: Vec<_> = (0..COMMANDS).filter(|place| !done_in_person.contains(place)).collect();
     assert!(missing.len() < COMMANDS / 4, "never taken in person: {missing:?}");
 }

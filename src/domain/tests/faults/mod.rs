@@ -1,5 +1,5 @@
-//! No entry of the log and no row of a backup ends a cluster: whatever can be decoded is answered, now and later, with
-//! bounded work. A fault is for storage that cannot be read.
+//! No log entry or backup row can stop a cluster: every decodable input gets a result with bounded work, and causes no
+//! fault later. Faults are reserved for unreadable storage.
 
 mod commands;
 mod counting;
@@ -21,7 +21,8 @@ use ringmaster_domain::{ClusterTime, Proposal, Stamped, WallTime};
 use crate::faults::source::Source;
 use crate::faults::stage::Stage;
 
-/// `RINGMASTER_TEST_FAULT_CASES` asks for more, a million to be sure. A failure prints the shortest bytes that still fail.
+/// `RINGMASTER_TEST_FAULT_CASES` sets the number of cases; a thorough run uses a million. A failure prints the shortest
+/// input that still fails.
 fn config() -> ProptestConfig {
     let cases = std::env::var("RINGMASTER_TEST_FAULT_CASES").ok().and_then(|text| text.parse().ok()).unwrap_or(500);
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
@@ -105,7 +106,7 @@ proptest! {
     }
 }
 
-/// Otherwise the tests above would show little.
+/// Checks the generator's coverage, without which the tests above would prove little.
 #[test]
 fn every_command_is_made_and_taken() {
     let mut seed = 1_u64;
@@ -128,7 +129,7 @@ fn every_command_is_made_and_taken() {
             (0..20).for_each(|_| stage.step(&bytes(), true));
             stage.seal();
         }
-        // Some need what a few others have made before.
+        // Some commands need state that several other commands have created.
         (0..400).for_each(|_| stage.step(&bytes(), false));
         taken.append(&mut stage.taken);
         if taken.len() == commands::COMMANDS {

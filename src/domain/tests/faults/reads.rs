@@ -1,4 +1,4 @@
-//! What a write reads does not grow with the cluster.
+//! The number of reads per write does not grow with the cluster.
 
 use ringmaster_domain::terms::{FileRef, NewContent, Operation, PathRef, Receipt};
 use ringmaster_domain::{
@@ -10,13 +10,13 @@ use crate::faults::counting::Work;
 use crate::faults::stage::Stage;
 
 const COPIES: usize = 2;
-/// The operation, the account, what its owner uses, that the content is new, and the parent or the file itself. What is held
-/// in memory (cluster time, the policy, the servers) is not counted.
+/// Reads of the idempotency record, the account, the owner's usage, the content's id, and the parent or the file
+/// itself. Tables in memory (cluster time, the policy, the servers) are not counted.
 const FIXED: usize = 5;
-/// How many names its directory holds, and whether any is a directory's without files: there a new name would be looked for,
-/// too.
+/// A read of the parent's child counts. They show whether it has directories without files, among which a new name
+/// would also be looked up.
 const NEW_NAME: usize = 1;
-/// Whether a record names the blob there, and whether the copy is condemned.
+/// Reads that check whether the blob is already recorded on the server, and whether the copy is garbage.
 const A_COPY: usize = 2;
 
 fn content(blob: u128, servers: [u64; COPIES]) -> NewContent {
@@ -40,7 +40,7 @@ fn at(owner: Option<&str>, path: &str) -> PathRef {
     PathRef { owner: owner.map(str::to_owned), path: FilePath::parse(path).expect("the path is valid") }
 }
 
-/// Under an operation id, as users send it.
+/// Applies a command under an operation id, like a user's request.
 fn send(stage: &mut Stage, id: &str, user: UserId, command: impl Into<Command>) -> Work {
     let operation = Some(Operation {
         user,
@@ -57,7 +57,7 @@ fn send(stage: &mut Stage, id: &str, user: UserId, command: impl Into<Command>) 
     stage.last
 }
 
-/// What a write and an update of ada's read, and the same by bob in ada's tree, in a cluster of that size.
+/// The cost of a write and an update in Ada's tree, first by Ada and then by Bob, in a cluster of the given size.
 fn reads(servers: u64, files: u64) -> [Work; 4] {
     let mut stage = Stage::bootstrapped();
     stage.signup("a");
@@ -92,14 +92,14 @@ fn reads(servers: u64, files: u64) -> [Work; 4] {
         permission: ringmaster_domain::Permission::Write,
     };
     stage.run(share.into()).expect("the command is allowed");
-    // What directories say of how long they keep is looked up in memory.
+    // The retention settings of directories are looked up in memory.
     for path in ["/", "/x", "/x/y"] {
         let directory = FileRef::Path(at(None, path));
         let (versions_keep, versions_ms) = (Some(5), None);
         let set = command::SetRetention { user: ada, directory, versions_keep, versions_ms, trash_ms: Some(1) };
         stage.run(set.into()).expect("the command is allowed");
     }
-    // Spans rise when a path reaches further than any before, and only then.
+    // A directory's span is updated only when a path is longer than all earlier paths.
     let longest = command::Write::new(ada, at(None, "/x/y/the longest"), content(90, [1, 2]));
     stage.run(longest.into()).expect("the command is allowed");
     let update = |user, at: PathRef, blob| command::Update {
@@ -131,7 +131,7 @@ fn a_write_reads_as_much_in_a_large_cluster_as_in_a_small_one() {
     let [write, update, other_write, other_update] = small.map(|work| work.gets);
     let most = depth + FIXED + A_COPY * COPIES;
     assert_eq!((write, update), (most + NEW_NAME, most));
-    // The owner's name and account, in which groups the user is, and what is granted on the way.
-    // An update looks for grants from the file upwards, and stops at the first one that lets it write.
+    // Extra reads: the owner's name and account, the user's groups, and the grants along the path. An update searches
+    // for grants from the file upwards, and stops at the first write grant.
     assert_eq!((other_write, other_update), (most + depth + 3 + NEW_NAME, most + 3));
 }

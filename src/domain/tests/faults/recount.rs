@@ -1,4 +1,4 @@
-//! Counters that do not add up are counted anew, whatever goes on meanwhile.
+//! Inconsistent server counters are recounted correctly despite concurrent changes.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +54,7 @@ fn content(stage: &Stage, blob: u64) -> NewContent {
         }
     };
     NewContent {
-        // Not in the order in which they were made, so that they come to lie before and behind the recount.
+        // Scatter the ids, so that new blobs fall on both sides of the recount's cursor.
         blob_id: BlobId(u128::from(blob.wrapping_mul(0x9e37_79b9_7f4a_7c15))),
         size: 10 + blob % 7,
         sha256: Sha256([1; 32]),
@@ -87,7 +87,7 @@ fn delete(stage: &mut Stage, file: u64) {
     stage.run(delete.into()).ok();
 }
 
-/// Two servers with many files, and nothing in the counters.
+/// Two servers with many files, whose counters are zero.
 fn damaged() -> Stage {
     let mut stage = Stage::bootstrapped();
     stage.signup("a");
@@ -128,7 +128,7 @@ fn a_counter_below_nothing_is_counted_anew_in_batches() {
     delete(&mut stage, 0);
     assert_eq!(recounting(&stage), [ServerId(1), ServerId(2)]);
     assert_sound(&stage);
-    // What they say is not believed meanwhile.
+    // The counters are not trusted during the recount.
     stage.run(command::Drain { server_id: ServerId(1) }.into()).expect("it is known");
     let refusal = stage.run(command::RemoveServer { server_id: ServerId(1) }.into()).expect_err("it has files");
     assert_eq!(refusal.kind, RejectionKind::NotEmpty);

@@ -1,4 +1,5 @@
-//! Rows of a backup, as any program could have written them: the wire format by hand, and anything in the fields.
+//! Generates backup rows with arbitrary field values. They are encoded directly in the wire format, as any program
+//! could write them.
 
 use ringmaster_domain::restored::piece;
 use ringmaster_domain::rows::Content;
@@ -29,7 +30,7 @@ impl Wire {
         self.0.push(value as u8);
     }
 
-    /// Left out where it is 0.
+    /// Appends a number field, unless the value is 0.
     fn number(mut self, tag: u64, value: u64) -> Self {
         if value != 0 {
             self.varint(tag << 3);
@@ -45,7 +46,7 @@ impl Wire {
         self
     }
 
-    /// Left out where it is empty.
+    /// Appends a text field, unless the text is empty.
     fn text(self, tag: u64, text: &str) -> Self {
         if text.is_empty() { self } else { self.bytes(tag, text.as_bytes()) }
     }
@@ -55,7 +56,7 @@ fn key(id: u64) -> Vec<u8> {
     id.to_be_bytes().to_vec()
 }
 
-/// What an entry's row begins with.
+/// The leading fields of an entry's row.
 fn place(s: &mut Source<'_>, id: FileId, root: bool) -> Wire {
     let (parent, name) = match s.pick(8) {
         _ if root => (0, String::new()),
@@ -75,7 +76,7 @@ fn directory(s: &mut Source<'_>, id: FileId, root: bool) -> RestoredRow {
     RestoredRow { table: Table::Entries, key: key(id.0), value }
 }
 
-/// Directories, each in the one before: the first is in `top`.
+/// A chain of nested directories below `top`.
 fn chain(first: u64, count: u64, top: u64) -> Vec<RestoredRow> {
     let row = |id: u64| {
         let (parent, name) = match id {
@@ -165,7 +166,7 @@ fn rows(s: &mut Source<'_>) -> Vec<RestoredRow> {
     }
 }
 
-/// A step of a restore: rows, or a content, or a content with a file that names it.
+/// A step of a restore: rows or a content.
 pub(crate) fn restore(s: &mut Source<'_>) -> Command {
     if s.one_in(3) {
         return content(s);
@@ -194,7 +195,7 @@ fn content(s: &mut Source<'_>) -> Command {
     command::RestoreContent { backup: BACKUP, content_id: s.content_id(), row: row.0, content: new }.into()
 }
 
-/// A file that names a content which nothing names yet.
+/// A file that references a content which is still unreferenced.
 pub(crate) fn naming(id: ContentId, content: &Content, file: u64) -> RestoredRow {
     let version = Wire::inner().number(1, 1).bytes(2, &id.0.to_be_bytes()).number(3, content.size());
     let version = version.bytes(4, &content.sha256().expect("it came in one piece").0);
@@ -203,7 +204,7 @@ pub(crate) fn naming(id: ContentId, content: &Content, file: u64) -> RestoredRow
     RestoredRow { table: Table::Entries, key: key(file), value }
 }
 
-/// A version that may be one of a content that came.
+/// A version that may reference a restored content.
 fn version(s: &mut Source<'_>) -> Wire {
     let number = if s.one_in(8) { s.number() } else { 1 + s.pick(4) };
     let (id, size) = (s.content_id(), s.number());
@@ -233,7 +234,7 @@ fn old_version(s: &mut Source<'_>) -> RestoredRow {
     RestoredRow { table: Table::Versions, key: [key(id.0), key(u64::MAX - number)].concat(), value }
 }
 
-/// The number that some bytes begin with.
+/// Decodes the varint at the start of `bytes`.
 fn leading(bytes: &[u8]) -> u64 {
     let length = bytes.iter().take_while(|byte| **byte >= 0x80).count() + 1;
     bytes[..length].iter().rev().fold(0, |sum, byte| sum << 7 | u64::from(byte & 0x7f))
@@ -250,7 +251,7 @@ fn usage(s: &mut Source<'_>) -> RestoredRow {
     RestoredRow { table: Table::Usage, key: key(s.user().0), value }
 }
 
-/// Of one entry, more than there may be now and then.
+/// The properties of one entry, occasionally more than the limit.
 fn properties(s: &mut Source<'_>) -> Vec<RestoredRow> {
     let (id, count) = (s.file().0, if s.one_in(16) { 70 } else { 1 + s.pick(3) });
     let row = |number| {
@@ -262,7 +263,7 @@ fn properties(s: &mut Source<'_>) -> Vec<RestoredRow> {
     (0..count).map(row).collect()
 }
 
-/// Most directories of a restored tree are of the user two below their number.
+/// In a restored tree, most directories belong to the user whose id is the directory's id minus two.
 fn retention(s: &mut Source<'_>) -> RestoredRow {
     let id = s.file().0;
     let owner = if s.flag() { id.saturating_sub(2) } else { s.user().0 };

@@ -1,4 +1,4 @@
-//! Values of every kind, made from bytes that proptest gives, so that a failure shrinks with them.
+//! Generates values of every type from the bytes that proptest supplies, so that a failure shrinks with those bytes.
 
 use ringmaster_domain::attributes::{Algorithm, Attributes, Checksum, Description, NamedText, Tags};
 use ringmaster_domain::restored::GAP;
@@ -14,7 +14,7 @@ use ringmaster_domain::{
 
 use crate::faults::restored::BACKUP;
 
-/// Where a JSON number ends, and with it what a backup may bring.
+/// The largest exact JSON integer, and therefore the largest id that a backup may contain.
 const MAX_ID: u64 = (1 << 53) - 1;
 
 pub(crate) struct Source<'a> {
@@ -45,7 +45,7 @@ impl<'a> Source<'a> {
         self.pick(times) == times - 1
     }
 
-    /// Small ones mostly, so that things meet, and all the ends that there are.
+    /// Mostly small numbers, so that values collide, and occasionally a boundary value.
     pub(crate) fn number(&mut self) -> u64 {
         match self.pick(32) {
             0 => u64::MAX,
@@ -76,13 +76,13 @@ impl<'a> Source<'a> {
         self.flag().then(|| make(self))
     }
 
-    /// Few mostly; now and then more than a command takes.
+    /// Usually a few values, and occasionally more than a command accepts.
     pub(crate) fn many<T>(&mut self, make: impl Fn(&mut Self) -> T) -> Vec<T> {
         let count = if self.one_in(64) { 300 } else { self.pick(6) };
         (0..count).map(|_| make(self)).collect()
     }
 
-    /// Most are given by a cluster that began at 2; a restored one gives them from beyond the gap.
+    /// Mostly ids of a new cluster, which start at 2. A restored cluster assigns ids above `GAP`.
     pub(crate) fn file(&mut self) -> FileId {
         FileId(match self.pick(8) {
             0 => self.number(),
@@ -111,7 +111,7 @@ impl<'a> Source<'a> {
         BlobId(self.wide())
     }
 
-    /// Most contents have the number of a blob.
+    /// Most contents have the same id as their blob.
     pub(crate) fn content_id(&mut self) -> ContentId {
         ContentId::of(self.blob())
     }
@@ -145,7 +145,7 @@ impl<'a> Source<'a> {
     }
 
     pub(crate) fn identity(&mut self) -> Identity {
-        // Few, so that they meet.
+        // Use few identities, so that they collide.
         let issuer = if self.one_in(16) { self.text() } else { "https://login.example.org".to_owned() };
         Identity { issuer, subject: if self.one_in(8) { self.text() } else { self.pick(3).to_string() } }
     }
@@ -173,7 +173,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// What may be an account's name, and a component of a path.
+    /// A name that is valid both as a username and as a path component.
     pub(crate) fn name(&mut self) -> String {
         ["a", "b", "c", "d"][self.pick(4) as usize].to_owned()
     }
@@ -313,12 +313,12 @@ impl<'a> Source<'a> {
 
     pub(crate) fn extent(&mut self) -> NewExtent {
         let NewContent { blob_id, size, sha256, receipts, .. } = self.content();
-        // Most are such that another one may follow.
+        // Most sizes are multiples of 64, so that another extent may follow.
         let size = if self.one_in(4) { size } else { 64 * (1 + self.pick(4)) };
         NewExtent { blob_id, size, sha256, receipts }
     }
 
-    /// Most go to the place where the last one has ended.
+    /// Usually a small multiple of 64, which is likely to be the end of the previous extent.
     pub(crate) fn offset(&mut self) -> u64 {
         if self.one_in(8) { self.number() } else { 64 * self.pick(4) }
     }

@@ -1,4 +1,4 @@
-//! A state, what is done to it, and what is asked of it.
+//! A state machine under test, with helpers that apply generated commands and run queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use crate::faults::counting::{Counting, Work};
 use crate::faults::restored::{BACKUP, naming, restore};
 use crate::faults::source::Source;
 
-/// What one entry may read and change.
+/// Maximum number of rows that one log entry may read and change.
 const MAX_READS: usize = 5000;
 const MAX_CHANGES: usize = 3000;
 
@@ -41,7 +41,7 @@ pub(crate) struct Stage {
     pub(crate) now: u64,
     index: u64,
     pub(crate) last: Work,
-    /// The places of the commands that were not refused.
+    /// The indexes of the commands that were accepted at least once.
     pub(crate) taken: BTreeSet<usize>,
 }
 
@@ -68,7 +68,7 @@ impl Stage {
         self.run(signup.into()).expect("the name is free");
     }
 
-    /// A file of the first user's in two extents, under ids that stories meet.
+    /// Writes a two-extent file for the first user, with ids that generated commands are likely to hit.
     pub(crate) fn large(&mut self) {
         let (user, upload_id) = (UserId(1), ContentId(7));
         let at = PathRef { owner: None, path: FilePath::parse("/a").expect("the path is valid") };
@@ -109,7 +109,7 @@ impl Stage {
         self.apply(&Stamped { at: ClusterTime(self.now), wall: WallTime(self.now), proposal: Proposal::new(command) })
     }
 
-    /// Through its bytes, as in the log.
+    /// Applies an entry after encoding and decoding it, as the log does.
     pub(crate) fn apply(&mut self, stamped: &Stamped) -> CommandResult {
         let bytes = LogEntry::from(stamped.clone()).encode(Schema::NEWEST);
         let read = LogEntry::decode(&bytes).expect("what was written can be read").into_stamped().next();
@@ -126,7 +126,7 @@ impl Stage {
         answer
     }
 
-    /// One step by what stands in the bytes.
+    /// Runs one step that is generated from `bytes`.
     pub(crate) fn step(&mut self, bytes: &[u8], restoring: bool) {
         let mut s = Source::new(bytes);
         if restoring && !s.one_in(8) {
@@ -150,7 +150,7 @@ impl Stage {
         .ok();
     }
 
-    /// Puts the cluster into service with whatever came.
+    /// Completes the restore with the rows that were accepted.
     pub(crate) fn seal(&mut self) {
         let contents = self.counting.scan(Table::Contents, &[], None, 1000).expect("no fault");
         for (file, (key, value)) in (10_000..).zip(contents) {
@@ -181,7 +181,7 @@ impl Stage {
         }
     }
 
-    /// What the leader's job does with what it finds: all of it, in a few rounds.
+    /// Plans and executes the leader's maintenance tasks for a few rounds.
     pub(crate) fn leader(&mut self, s: &mut Source<'_>) {
         let mut round = RoundPosition::default();
         for _ in 0..4 {
@@ -251,8 +251,7 @@ impl Stage {
         }
     }
 
-    /// Whatever stands in the log leaves the state whole, as long as there is time: at the end of all time everything ends
-    /// at once.
+    /// Checks the invariants, unless cluster time is 2^53 or later: near its maximum, everything expires at once.
     pub(crate) fn assert_sound(&self) {
         if query::cluster_time(&self.counting).expect("no fault").0 < 1 << 53 {
             let broken = check(&self.counting).expect("no fault");
@@ -260,7 +259,7 @@ impl Stage {
         }
     }
 
-    /// Every question, and what `check` has to say: nothing of it is a fault.
+    /// Runs the queries and `check`. None may return a fault.
     pub(crate) fn ask(&self, s: &mut Source<'_>) {
         let viewer = s.user();
         check(&self.counting).expect("no fault");

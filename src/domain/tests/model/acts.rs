@@ -1,4 +1,4 @@
-//! What a random story is made of.
+//! The actions from which random test sequences are generated.
 
 use proptest::prelude::*;
 
@@ -6,29 +6,29 @@ use ringmaster_domain::Permission;
 
 use crate::model::parts;
 
-/// A path: at most three names out of three, so that stories keep meeting the same places.
+/// A path of at most three components, each one of three names, so that actions often hit the same paths.
 pub(crate) type Names = Vec<String>;
 
-/// How an act names a file.
+/// The way in which an action refers to a file.
 #[derive(Clone, Debug)]
 pub(crate) enum Target {
     Path {
         owner: usize,
         names: Names,
     },
-    /// One of the ids that were seen so far, also of what is gone.
+    /// One of the file ids that were returned so far, including those of deleted files.
     Seen(usize),
 }
 
-/// Which lock token an act brings along.
+/// The lock token that an action presents.
 #[derive(Clone, Debug)]
 pub(crate) enum Token {
     None,
-    /// The newest one that somebody got.
+    /// The most recently issued token.
     Newest,
-    /// Any that somebody got.
+    /// Any issued token.
     Any(usize),
-    /// One that nobody got.
+    /// A token that was never issued.
     Forged(u64),
 }
 
@@ -36,22 +36,22 @@ pub(crate) enum Token {
 pub(crate) enum Condition {
     None,
     Exists,
-    /// The version that the file is at, or another.
+    /// The file's current version if true, otherwise a wrong version.
     Version(bool),
 }
 
-/// What a commit brings along.
+/// The kind of receipts that a commit carries.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Copies {
     Good,
-    /// Of an epoch that never was.
+    /// Receipts from an epoch that never existed.
     WrongEpoch,
     TooOld,
     /// A blob that was committed before.
     UsedBlob,
 }
 
-/// A change of properties: names with how long their values are, and names.
+/// The property names to set, with the lengths of their values, and the names to remove.
 #[derive(Clone, Debug)]
 pub(crate) struct Said {
     pub(crate) set: Vec<(char, usize)>,
@@ -60,10 +60,10 @@ pub(crate) struct Said {
     pub(crate) condition: Condition,
 }
 
-/// What a directory says: how many older versions are kept, for how long, and for how long what was deleted is.
+/// A directory's `versions_keep`, `versions_ms` and `trash_ms`.
 pub(crate) type Values = (Option<u32>, Option<u64>, Option<u64>);
 
-/// What is made of what was sent.
+/// The file that an upload creates or updates.
 #[derive(Clone, Debug)]
 pub(crate) enum Aim {
     Write { owner: usize, names: Names },
@@ -114,19 +114,19 @@ pub(crate) enum Act {
         owner: usize,
         names: Names,
     },
-    /// So many versions before the one that is there.
+    /// Restores the version that is `by` versions older than the current one.
     Back {
         target: Target,
         by: u64,
         token: Token,
         condition: Condition,
     },
-    /// By one of the ids that were seen; to where it was, or elsewhere.
+    /// Restores a known id from the trash, to its original path or to `names`.
     Untrash {
         seen: usize,
         names: Option<Names>,
     },
-    /// One, or all.
+    /// Purges one entry, or the whole trash.
     Empty {
         seen: Option<usize>,
     },
@@ -144,7 +144,7 @@ pub(crate) enum Act {
     BeginAgain {
         sent: usize,
     },
-    /// Extents of these sizes and a tail, where the last one has ended or elsewhere.
+    /// Adds extents of these sizes and a tail, at the correct offset if `right` is set.
     Add {
         sent: usize,
         extents: Vec<u64>,
@@ -155,7 +155,8 @@ pub(crate) enum Act {
     AddAgain {
         sent: usize,
     },
-    /// As it was begun for, or as something else; with what has been seen, and with the right size, or not.
+    /// Finishes an upload with its original target or with `aim`. The flags select a correct or wrong loss counter and
+    /// size.
     Finish {
         sent: usize,
         aim: Option<Aim>,
@@ -193,7 +194,7 @@ pub(crate) enum Act {
     Lock {
         target: Target,
         ttl_ms: u64,
-        /// Of a directory: for all that is below it.
+        /// Whether a directory's lock covers its whole subtree.
         deep: bool,
     },
     Renew {
@@ -230,7 +231,7 @@ pub(crate) enum Act {
     },
 }
 
-/// An act, who does it, and under which of a few operation ids.
+/// An action, its user, and optionally one of a few operation ids.
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
     pub(crate) user: usize,
@@ -251,7 +252,7 @@ impl Step {
 }
 
 pub(crate) const USERS: usize = 3;
-/// Numbered behind the users.
+/// Groups are numbered after the users.
 pub(crate) const GROUPS: usize = 2;
 pub(crate) const SERVERS: usize = 4;
 
@@ -294,7 +295,7 @@ fn copies() -> impl Strategy<Value = Copies> {
 
 fn said() -> impl Strategy<Value = Said> {
     let name = || prop_oneof![Just('p'), Just('q'), Just('r')];
-    // Two of the longest are too much together.
+    // Two of the longest values together exceed the limit.
     let length = prop_oneof![3 => 0..5_usize, 1 => Just(40_000)];
     let set = proptest::collection::vec((name(), length), 0..3);
     (set, proptest::collection::vec(name(), 0..2), token(), condition())
@@ -322,7 +323,7 @@ pub(crate) fn aim() -> impl Strategy<Value = Aim> {
     ]
 }
 
-/// One of those that were begun: the newest ones are rarely over.
+/// Selects one of the uploads that were begun. The newest are usually still open.
 fn sent() -> impl Strategy<Value = usize> {
     0..12_usize
 }
@@ -413,7 +414,7 @@ fn step() -> impl Strategy<Value = Step> {
     })
 }
 
-/// What everybody does in turn.
+/// A sequence of steps by random users.
 pub(crate) fn story() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step(), 1..120)
 }

@@ -83,7 +83,7 @@ fn tags(tag: Option<char>) -> Vec<NamedText> {
 }
 
 impl Stage {
-    /// Raises the schema before the first step that needs it, so that a story runs under both schemas.
+    /// Raises the schema before the first step that needs it, so that a sequence runs under both schemas.
     pub(crate) fn prepare_schema(&mut self, step: &Step) {
         self.model.keeps_parents = step.keeps_parents && step.operation.is_some();
         let is_needed = self.model.keeps_parents || matches!(step.act, acts::Act::Folder(_));
@@ -104,7 +104,7 @@ impl Stage {
                 (command.into(), verdict.map(|()| (Some(place), None)))
             }
             FolderAct::Tag { target, tag } => {
-                // The command takes only paths. An id that leads nowhere becomes a path that no story creates.
+                // The command takes only paths. An unknown id becomes a path that no sequence creates.
                 let place = self.target(target).1.unwrap_or_else(|| (actor, vec!["absent".to_owned()]));
                 let verdict = self.model.tag_folder(actor, Some(&place), *tag);
                 let (at, change) = (path_ref(place.0, &place.1), VersionChange::Tags(Tags(tags(*tag))));
@@ -161,7 +161,7 @@ impl Stage {
     }
 }
 
-/// One user who fills and empties a few directories. The general stories rarely empty a directory.
+/// One user fills and empties a few directories, which the general sequences rarely do.
 pub(crate) fn story() -> impl Strategy<Value = Vec<Step>> {
     use acts::{Act, Condition, Copies, Target, Token};
     let names = |most| proptest::collection::vec(prop_oneof![Just("a"), Just("b")].prop_map(str::to_owned), 1..=most);

@@ -1,4 +1,4 @@
-//! Bugs that the model has to catch, each planted. `docs/develop/testing.md` has the list of all of them.
+//! Injected bugs that the model must catch. `docs/develop/testing.md` lists all injected bugs.
 
 use ringmaster_types::injected_bug::InjectedBug;
 
@@ -13,7 +13,7 @@ fn lost_operation_record() {
 
 #[test]
 fn lock_expired_by_the_clock() {
-    // Without its token it is let in, and with it refused.
+    // The bug accepts a change without the lock's token, and rejects a change with it.
     let signs = ["the model Err(Locked)", "the state machine says Err(Rejection { kind: Locked"];
     expect_caught(InjectedBug::LockExpiredByTheClock, STORIES, &signs);
 }

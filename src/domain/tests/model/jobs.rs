@@ -1,4 +1,4 @@
-//! What the leader and operators do.
+//! Actions of the leader and of operators.
 
 use ringmaster_domain::response::Outcome;
 use ringmaster_domain::{Command, CommandResult, Epoch, ServerId, ServerUuid, command, query};
@@ -7,7 +7,7 @@ use crate::model::acts::{Act, SERVERS};
 use crate::model::stage::{Stage, policy};
 
 impl Stage {
-    /// What the leader or an operator does; the model cares for little of it.
+    /// Runs an action of the leader or an operator. Most of these do not affect the model.
     pub(crate) fn job(&mut self, act: &Act) {
         match act {
             Act::Wait { ms } => self.model.now += ms,

@@ -1,4 +1,4 @@
-//! Locks as the model has them.
+//! Locks in the reference model.
 
 use ringmaster_domain::RejectionKind;
 use ringmaster_domain::response::Access;
@@ -8,7 +8,7 @@ use crate::model::reference::{HeldLock, Model, Node, Place, Proof};
 type Refused = RejectionKind;
 
 impl Model {
-    /// Ends somebody's lock. Answers nothing but whether there was one.
+    /// Ends any user's lock. Returns `NotFound` if there is no lock.
     pub(crate) fn break_lock(&mut self, user: usize, place: Option<&Place>) -> Result<(), Refused> {
         // The first user is the admin.
         let place = if user == 0 {
@@ -24,24 +24,24 @@ impl Model {
         node.lock.take().map(|_| ()).ok_or(Refused::NotFound)
     }
 
-    /// The lock that keeps others out: it goes with its holder's right to write.
+    /// The entry's lock, if its holder still has write permission.
     pub(crate) fn standing(&self, place: &Place) -> Option<&HeldLock> {
         let lock = self.nodes[place].lock.as_ref()?;
         (self.access(lock.user, place) >= Some(Access::Write)).then_some(lock)
     }
 
-    /// The locks of directories above that hold for a place.
+    /// The deep locks of a path's ancestors.
     fn over(&self, place: &Place) -> Vec<&HeldLock> {
         let above = (0..place.1.len()).map(|length| (place.0, place.1[..length].to_vec()));
         above.filter_map(|above| self.standing(&above)).filter(|lock| lock.deep).collect()
     }
 
-    /// Those that hold for the names in a directory.
+    /// The locks that guard the names in a directory.
     pub(crate) fn over_names(&self, directory: &Place) -> Vec<&HeldLock> {
         self.over(directory).into_iter().chain(self.standing(directory)).collect()
     }
 
-    /// Whoever holds all of these locks may go ahead, and who relies on one that is not among them may not.
+    /// Succeeds if `user` holds and presents all of `locks`, and `proof`, if given, belongs to one of them.
     pub(crate) fn pass(&self, locks: Vec<&HeldLock>, user: usize, proof: Proof) -> Result<(), Refused> {
         let relied = |lock: &&HeldLock| lock.user == user && proof == Some((lock.fence, true));
         let opened = |lock: &&HeldLock| relied(lock) || (lock.user == user && self.shown.contains(&lock.fence));
@@ -49,12 +49,13 @@ impl Model {
         if free { Ok(()) } else { Err(Refused::Locked) }
     }
 
-    /// What is locked may be changed by the holder alone.
+    /// Only the lock's holder may change a locked entry.
     pub(crate) fn unlocked(&self, place: &Place, user: usize, proof: Proof) -> Result<(), Refused> {
         self.pass(self.over(place).into_iter().chain(self.standing(place)).collect(), user, proof)
     }
 
-    /// The same for what leaves its place. It is locked no more then, nor is what is below it, where others hold no lock.
+    /// Checks the locks for a move or deletion, and then ends the locks in the subtree. Fails if another user holds one
+    /// of them.
     pub(crate) fn leave_place(&mut self, place: &Place, user: usize, proof: Proof) -> Result<(), Refused> {
         let parent = (place.0, place.1[..place.1.len() - 1].to_vec());
         let all = self.over(place).into_iter().chain(self.standing(place)).chain(self.over_names(&parent));
@@ -69,7 +70,7 @@ impl Model {
         Ok(())
     }
 
-    /// A lock that keeps nobody out does not come back after a change.
+    /// Removes a void lock, so that a later change cannot revive it.
     pub(crate) fn end_void_lock(&mut self, place: &Place) {
         if self.standing(place).is_none() {
             self.nodes.get_mut(place).expect("it is there").lock = None;
@@ -89,12 +90,12 @@ impl Model {
         }
     }
 
-    /// Whether a client may show a token: from schema 2, only while its lock lasts.
+    /// Whether a client may present a token: from schema 2, only while its lock lasts.
     pub(crate) fn may_show(&self, user: usize, fence: u64) -> bool {
         !self.has_second_schema || self.held(user, Some((fence, true))).is_ok()
     }
 
-    /// Answers with the fence.
+    /// Returns the new lock's fence.
     pub(crate) fn lock(&mut self, user: usize, place: Option<&Place>, ttl_ms: u64, deep: bool) -> Result<u64, Refused> {
         if ttl_ms < 1000 {
             return Err(Refused::InvalidRequest);
@@ -109,7 +110,7 @@ impl Model {
             return Err(Refused::Locked);
         }
         let node = self.nodes.get_mut(&place).expect("it was reached");
-        // Somebody means it: it stays when it is empty.
+        // Locking makes a directory explicit, so it stays when it is emptied.
         node.implicit = false;
         self.fence += 1;
         node.lock = Some(HeldLock { user, fence: self.fence, deadline: self.now + ttl_ms, deep });

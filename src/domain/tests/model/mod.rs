@@ -1,4 +1,5 @@
-//! Random stories: the state machine against a naive model, against its own invariants, and against itself.
+//! Runs random command sequences, and checks the state machine against a naive model, its invariants, and its own
+//! replay.
 
 mod acts;
 mod folders;
@@ -26,7 +27,7 @@ use ringmaster_domain::{
 };
 use stage::{Stage, name, path, user_id, username};
 
-/// After so long nothing lingers, and nothing is kept for anybody.
+/// Longer than every linger and retention period.
 const LONG: u64 = 60 * 60 * 1000;
 
 fn act(steps: &[Step]) -> Stage {
@@ -42,7 +43,7 @@ fn assert_sound(store: &MemoryStore) {
     assert!(broken.is_empty(), "{broken:#?}");
 }
 
-/// Everything that `all` shows a user, page by page.
+/// All pages of `query::all` for a user.
 fn all(store: &MemoryStore, user: usize, prefix: Option<&str>, limit: usize) -> Vec<Stat> {
     let mut files = Vec::new();
     let mut cursor = None;
@@ -67,7 +68,7 @@ fn seen(stat: &Stat) -> Seen {
     (stat.owner.clone(), stat.path.clone(), stat.access, version, stat.lock.as_ref().map(|lock| lock.fence.0))
 }
 
-/// What each user sees is what the model says, in whatever pages.
+/// Asserts that each user's listings match the model at several page sizes.
 fn assert_seen_as_modelled(stage: &Stage) {
     for user in 0..USERS {
         stage.assert_listed(user);
@@ -144,15 +145,15 @@ fn replay(log: &[Stamped], batch: usize) -> MemoryStore {
     base
 }
 
-/// `PROPTEST_CASES` asks for more. A failure prints the shortest story that still fails, to be put into a test of its
-/// own.
+/// `PROPTEST_CASES` sets the number of cases. A failure prints the shortest sequence that still fails, which can become
+/// a test of its own.
 fn config() -> ProptestConfig {
     let mut config = ProptestConfig { failure_persistence: None, ..ProptestConfig::default() };
     if std::env::var_os("PROPTEST_CASES").is_none() {
         config.cases = 400;
     }
     if ringmaster_testkit::rerun::begin() {
-        // Whether it is caught must not depend on luck, and how short the story can be is not asked.
+        // Catching an injected bug must not depend on luck, and needs no shrinking.
         config.rng_seed = RngSeed::Fixed(1);
         config.max_shrink_iters = 0;
     }
@@ -196,7 +197,7 @@ proptest! {
         for user in 0..USERS {
             let root = FileRef::Path(PathRef { owner: None, path: FilePath::default() });
             for with in 0..USERS + GROUPS {
-                // A root stays, and with it what it was shared with; most often there is nothing to take back.
+                // A root cannot be deleted, so revoke its grants. Usually there are none.
                 stage.run(Command::Unshare(command::Unshare { user: user_id(user), file: root.clone(), with: name(with) })).ok();
             }
             let children = query::list(&stage.store, user_id(user), &root, None, 1000);
@@ -223,12 +224,12 @@ proptest! {
         }
         for sent in 0..stage.model.parts.len() {
             for user in 0..USERS {
-                // One that is being completed ends by itself.
+                // An upload that is being completed cannot be aborted, but expires.
                 stage.run(command::EndUpload { user: user_id(user), upload_id: parts::id_of(sent) }.into()).ok();
             }
         }
         stage.model.now += parts::LONGEST_MS;
-        // What nothing names any more lingers from when it was reaped, for who reads it.
+        // Unreferenced contents linger for their readers from the time when their entries were reaped.
         for ms in [0, LONG] {
             stage.model.now += ms;
             while let Ok(Outcome::Progress { more: true, .. }) = stage.run(Command::Expire(command::Expire { limit: 500 })) {}
@@ -237,7 +238,7 @@ proptest! {
         assert_sound(&stage.store);
         let rows = |table| stage.store.scan(table, &[], None, 1000).expect("no fault in memory").len();
         prop_assert_eq!(rows(Table::Entries), USERS);
-        // Roots keep theirs.
+        // Roots keep their retention settings.
         prop_assert!(rows(Table::Retention) <= USERS);
         prop_assert!(rows(Table::Properties) <= 3 * USERS);
         for table in [Table::Names, Table::Placements, Table::Grants, Table::GrantsByFile, Table::Locks, Table::Repairs, Table::Contents, Table::Extents, Table::Dead, Table::Uploads, Table::Parts, Table::Pieces, Table::Pins, Table::Versions, Table::Trash, Table::Usage] {

@@ -1,4 +1,4 @@
-//! Uploads in parts: what the model makes of them, and how they are acted out.
+//! Multipart uploads: their model, and the commands for their actions.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ use crate::model::stage::{Stage, Verdict, user_id};
 use crate::model::uploads::Goal;
 
 const IDLE_MS: u64 = 40_000;
-/// A completion has a day.
+/// A completion expires after a day.
 pub(crate) const LONGEST_MS: u64 = 24 * 60 * 60 * 1000;
 const FIRST: u128 = 1 << 101;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Act {
-    /// Most often in one's own tree.
+    /// Begins an upload, usually in the user's own tree.
     Begin {
         aim: Aim,
         again: bool,
@@ -30,14 +30,14 @@ pub(crate) enum Act {
         number: u32,
         stale: bool,
     },
-    /// Those of its parts that the bits name.
+    /// Starts a completion with the parts that the bit mask `list` selects.
     Complete {
         sent: usize,
         list: u8,
         aim: Option<Aim>,
         current: bool,
     },
-    /// So many of the next ones.
+    /// Adds up to `limit` of the remaining pieces.
     Add {
         sent: usize,
         most: usize,
@@ -51,7 +51,7 @@ pub(crate) enum Act {
     GiveUp {
         sent: usize,
     },
-    /// What comes next.
+    /// Takes the upload's next valid step.
     Advance {
         sent: usize,
         list: u8,
@@ -75,18 +75,17 @@ pub(crate) fn act() -> impl Strategy<Value = Act> {
     ]
 }
 
-/// A part of a list: its number, its size, and which content it is.
+/// A part's number, size and content id.
 type Listed = (u32, u64, ContentId);
 
-/// An upload in parts as the model knows it.
 #[derive(Clone, Debug)]
 pub(crate) struct InParts {
     pub(crate) user: usize,
     pub(crate) ends: u64,
     pub(crate) over: bool,
-    /// Sizes, and which content each is.
+    /// The size and content id of each part, by number.
     parts: BTreeMap<u32, (u64, ContentId)>,
-    /// What is put together, in which order, and how many of these are pieces already.
+    /// The ordered list of the completion, and the number of its parts that are already pieces.
     list: Option<(Vec<Listed>, usize)>,
     goal: Goal,
     begun: Purpose,
@@ -132,14 +131,15 @@ impl Act {
 }
 
 impl Stage {
-    /// What is done to an upload in parts is most often done by who began it: it takes many steps to its end.
+    /// Usually assigns a multipart step to the user who began the upload, because completing an upload takes many
+    /// steps.
     pub(crate) fn as_sender(&self, step: &Step) -> Step {
         let sent = if let acts::Act::Parts(act) = &step.act { act.sent() } else { None };
         let known = sent.filter(|sent| sent % 8 != 0).and_then(|sent| self.model.parts.get(self.numbered(sent)));
         Step { user: known.map_or(step.user, |known| known.user), ..step.clone() }
     }
 
-    /// The newer ones more often.
+    /// Selects one of the three newest multipart uploads.
     fn numbered(&self, sent: usize) -> usize {
         self.model.parts.len().saturating_sub(1 + sent / 8 % 3)
     }
@@ -243,7 +243,7 @@ impl Stage {
     ) -> Option<(Command, Verdict)> {
         let known = self.model.parts.get(number)?;
         let named = |part: u32| bits & 1 << part != 0;
-        // A list that is repeated is most often the same.
+        // A repeated completion often has the same list.
         let list: Vec<_> = match &known.list {
             Some((list, _)) if !named(0) => list.clone(),
             _ => known
@@ -305,7 +305,7 @@ impl Stage {
                 return Err(RejectionKind::ChangeUnderWay);
             };
             *done += next.len();
-            // What lies between is left out.
+            // Parts that the list skips are dropped.
             let last = next.last().map_or(0, |(part, ..)| *part);
             let whole = *done == list.len();
             known.parts.retain(|part, _| *part > last && !whole);
@@ -348,7 +348,7 @@ impl Stage {
         Some((command.into(), verdict))
     }
 
-    /// How many bytes the parts of an upload have; nothing where it is none in parts.
+    /// The total size of an upload's parts, or `None` if it is not a multipart upload.
     pub(crate) fn bytes_in_parts(&self, id: ContentId) -> Option<u64> {
         let number = usize::try_from(id.0.checked_sub(FIRST)?).expect("it was begun here");
         Some(self.model.parts[number].bytes())

@@ -1,4 +1,4 @@
-//! What users say of an entry, by names of their own.
+//! User-defined properties in the reference model.
 
 use ringmaster_domain::rows::Property;
 use ringmaster_domain::terms::{FileRef, PathRef};
@@ -8,7 +8,7 @@ use crate::model::acts::{Said, Step};
 use crate::model::reference::{IfMatch, Model, Place, Proof};
 use crate::model::stage::{Stage, Verdict, path, user_id, username};
 
-/// Names and values of one entry.
+/// Maximum total size of one entry's property names and values.
 const MAX_BYTES: usize = 64 * 1024;
 
 impl Said {
@@ -74,7 +74,7 @@ impl Stage {
         (command.into(), verdict.map(|()| (None, None)))
     }
 
-    /// Every entry has what the model says.
+    /// Asserts that every entry has the same properties as in the model.
     pub(crate) fn assert_properties_as_modelled(&self) {
         for (place, node) in &self.model.nodes {
             let file = FileRef::Path(PathRef { owner: Some(username(place.0)), path: path(&place.1) });

@@ -1,5 +1,5 @@
-//! The rules once more, in the most naive way: a map from paths to what is there. Written from the design's contract,
-//! not from `apply`; it knows nothing of ids, tables, contents or extents.
+//! A naive reference model of the rules: a map from paths to entries. It follows the design's contract rather than
+//! `apply`, and does not depend on id allocation, tables, contents or extents.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::model::acts::{Names, Values};
 use crate::model::parts::InParts;
 use crate::model::uploads::Sent;
 
-/// A place: whose tree, and the names from its root.
+/// The tree's owner, and the path components from its root.
 pub(crate) type Place = (usize, Names);
 
 #[derive(Clone, Debug)]
@@ -18,26 +18,26 @@ pub(crate) struct HeldLock {
     pub(crate) user: usize,
     pub(crate) fence: u64,
     pub(crate) deadline: u64,
-    /// Of a directory: whether it holds for all that is below.
+    /// Whether a directory's lock covers its whole subtree.
     pub(crate) deep: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Node {
-    /// Nothing for a directory.
+    /// `None` for a directory.
     pub(crate) version: Option<u64>,
-    /// The file id, once it was told.
+    /// The file id, once the state machine has returned it.
     pub(crate) id: Option<u64>,
     pub(crate) grants: BTreeMap<usize, Permission>,
     pub(crate) lock: Option<HeldLock>,
-    /// What is in it: each commit brings something else.
+    /// Identifies the file's content. Each commit uses a different value.
     pub(crate) content: u64,
-    /// What was in it by version, and until when that is kept.
+    /// The content and expiry time of each old version.
     pub(crate) old: BTreeMap<u64, (u64, u64)>,
-    /// Of a directory: what it says of how long it keeps.
+    /// A directory's own retention settings.
     pub(crate) retention: Values,
     pub(crate) properties: BTreeMap<String, String>,
-    /// A directory that was only made for what is in it.
+    /// Whether the directory was created only as a parent of other entries.
     pub(crate) implicit: bool,
     /// An implicit directory that becomes explicit when it is emptied, instead of being removed.
     pub(crate) stays: bool,
@@ -45,16 +45,16 @@ pub(crate) struct Node {
     pub(crate) folder: (String, Option<char>),
 }
 
-/// What was deleted, with all that was below it.
+/// A deleted entry with its subtree.
 #[derive(Clone, Debug)]
 pub(crate) struct Trashed {
     pub(crate) place: Place,
-    /// The first is the deleted entry itself.
+    /// The first node is the deleted entry itself.
     pub(crate) nodes: Vec<(Place, Node)>,
     pub(crate) ends: u64,
 }
 
-/// How many older versions are kept, and for how long; and for how long what was deleted: where no directory says otherwise.
+/// The default retention of versions and trash, which a directory can override.
 pub(crate) const KEEP: u32 = 2;
 pub(crate) const VERSIONS_MS: u64 = 20_000;
 pub(crate) const TRASH_MS: u64 = 15_000;
@@ -62,7 +62,7 @@ pub(crate) const TRASH_MS: u64 = 15_000;
 /// A token as it is sent: its fence, and whether the secret part is right.
 pub(crate) type Proof = Option<(u64, bool)>;
 
-/// `Some(true)`: a condition that names the version that is there.
+/// `Some(true)` is a precondition that matches the current version.
 pub(crate) type IfMatch = Option<bool>;
 
 type Refused = RejectionKind;
@@ -71,14 +71,14 @@ type Refused = RejectionKind;
 pub(crate) struct Model {
     pub(crate) nodes: BTreeMap<Place, Node>,
     pub(crate) trash: Vec<Trashed>,
-    /// All that were ever begun.
+    /// All uploads that were ever begun.
     pub(crate) uploads: Vec<Sent>,
     pub(crate) parts: Vec<InParts>,
     pub(crate) fence: u64,
     pub(crate) now: u64,
-    /// Who is in which group, and whether as a manager.
+    /// Maps (group, member) to whether the member is a manager.
     pub(crate) members: BTreeMap<(usize, usize), bool>,
-    /// The fences of the tokens that the step at hand shows.
+    /// The fences of the lock tokens that the current step presents.
     pub(crate) shown: Vec<u64>,
     /// Whether the parents that the current step creates stay when they are emptied.
     pub(crate) keeps_parents: bool,
@@ -91,7 +91,7 @@ impl Model {
         Self { nodes, ..Self::default() }
     }
 
-    /// The best that `user` has by grants on the first `lengths` beginnings of a place.
+    /// The highest access of `user` through grants on the path's prefixes whose lengths are in `lengths`.
     fn granted(&self, user: usize, place: &Place, lengths: std::ops::Range<usize>) -> Option<Access> {
         if user == place.0 {
             return Some(Access::Owner);
@@ -116,7 +116,7 @@ impl Model {
         Ok((place.clone(), self.access(user, place).ok_or(Refused::NotFound)?))
     }
 
-    /// Whether something new may come to a place.
+    /// Checks that the path is free and that `user` may create an entry there.
     pub(crate) fn free(&self, user: usize, place: &Place) -> Result<(), Refused> {
         let there = |length: &usize| self.nodes.contains_key(&(place.0, place.1[..*length].to_vec()));
         let length = (0..=place.1.len()).rev().find(there).expect("every tree has a root");
@@ -128,7 +128,7 @@ impl Model {
         if access < Access::Write { Err(Refused::Forbidden) } else { Ok(()) }
     }
 
-    /// The same, where the names of a directory may be changed.
+    /// Like `check_vacant`, but also checks the locks on the nearest existing directory.
     pub(crate) fn may_put(&self, user: usize, place: &Place) -> Result<(), Refused> {
         self.free(user, place)?;
         let there = |length: &usize| self.nodes.contains_key(&(place.0, place.1[..*length].to_vec()));
@@ -144,7 +144,7 @@ impl Model {
         self.nodes.insert(place.clone(), node);
     }
 
-    /// Something has gone from there, and with the last thing goes what was made for it.
+    /// After a removal at `place`, removes the implicit ancestors that have become empty.
     pub(crate) fn prune(&mut self, place: &Place) {
         for length in (1..place.1.len()).rev() {
             let above = (place.0, place.1[..length].to_vec());
@@ -178,7 +178,7 @@ impl Model {
         Ok(place.clone())
     }
 
-    /// What counts for a file, or for a directory and what is in it.
+    /// The retention values that apply to a file, or to a directory and its contents.
     fn retained(&self, place: &Place) -> (u32, u64, u64) {
         let (mut keep, mut versions_ms, mut trash_ms) = (KEEP, VERSIONS_MS, TRASH_MS);
         for length in 0..=place.1.len() {
@@ -217,7 +217,7 @@ impl Model {
         (node.version, node.content) = (Some(version + 1), content);
     }
 
-    /// The content of the version that comes so many before the one that is there.
+    /// The content of the version that is `by` versions older than the current one.
     pub(crate) fn back(&self, place: &Place, by: u64) -> Result<u64, Refused> {
         let node = &self.nodes[place];
         let version = node.version.expect("it is a file");
@@ -240,7 +240,7 @@ impl Model {
         Ok(to)
     }
 
-    /// What a user has in the trash by this id.
+    /// The position in `trash` of the user's entry with this id.
     fn trashed(&self, user: usize, id: u64) -> Option<usize> {
         let ours = |trashed: &Trashed| trashed.place.0 == user && trashed.nodes[0].1.id == Some(id);
         self.trash.iter().position(ours)
@@ -322,7 +322,7 @@ impl Model {
         Ok(to.clone())
     }
 
-    /// Takes out everything at and below a place.
+    /// Removes and returns the subtree at `place`.
     fn take(&mut self, place: &Place) -> Vec<(Place, Node)> {
         let gone = |other: &Place| other.0 == place.0 && other.1.starts_with(&place.1);
         let places: Vec<_> = self.nodes.keys().filter(|other| gone(other)).cloned().collect();
@@ -401,7 +401,7 @@ impl Model {
         Ok(())
     }
 
-    /// Whether a user says who is in a group. The first one is the admin.
+    /// Whether a user may change a group's members. User 0 is the admin.
     fn manages(&self, user: usize, group: usize) -> Result<bool, Refused> {
         match self.members.get(&(group, user)) {
             _ if user == 0 => Ok(true),

@@ -1,8 +1,8 @@
-//! What of an answer and of the state is compared.
+//! Selects the parts of a result and of the state that are compared.
 
 use ringmaster_domain::{BlobId, ClusterTime, CommandResult, CopyId, Epoch, MemoryStore, Outcome, Table};
 
-/// What a user sees of an answer: it is the same for each attempt.
+/// The user-visible part of a result, which must be the same for every retry.
 pub(crate) fn shown(mut answer: CommandResult) -> CommandResult {
     if let Ok(Outcome::Stat(stat)) = &mut answer {
         stat.content.iter_mut().for_each(|content| content.blob_id = BlobId(0));
@@ -14,7 +14,7 @@ pub(crate) fn shown(mut answer: CommandResult) -> CommandResult {
     answer
 }
 
-/// The rows that a rejection must leave alone: all but the clock and what is remembered of operations.
+/// The rows that a rejection must not change: all but the clock and the idempotency records.
 pub(crate) fn effects(store: &MemoryStore) -> impl Iterator<Item = (Table, &[u8], &[u8])> {
     store.rows().filter(|(table, key, _)| {
         !matches!(table, Table::Operations | Table::Expiries) && (*table != Table::Meta || *key != b"cluster_time")

@@ -1,4 +1,4 @@
-//! Acts a story out, on the state machine and on the model at once.
+//! Runs each step on both the state machine and the model, and compares the results.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ use crate::model::shown::{effects, shown};
 
 const OPERATION_TTL_MS: u64 = 6000;
 const RECEIPT_TTL_MS: u64 = 1000;
-/// The time at which a story starts.
+/// The cluster time at which a sequence starts.
 const START: u64 = 10_000;
 
 pub(crate) struct Stage {
@@ -25,34 +25,34 @@ pub(crate) struct Stage {
     pub(crate) model: Model,
     pub(crate) log: Vec<Stamped>,
     seen: Vec<u64>,
-    /// User and fence of each lock that was given.
+    /// The user and fence of each granted lock.
     tokens: Vec<(usize, u64)>,
     pub(crate) operations: BTreeMap<(usize, usize), Known>,
     blobs: u128,
     pub(crate) copies: u32,
 }
 
-/// An operation: its fingerprint, what it was answered, when that is forgotten, and what it asked for.
+/// An operation's fingerprint, result, expiry time and command.
 type Known = (u8, CommandResult, u64, Command);
 
-/// Whether a node made the name of an operation.
+/// Whether an idempotency key stands for one that a node generated.
 const fn is_own(key: usize) -> bool {
     key % 2 == 1
 }
 
-/// When the name runs out, in the same words for each attempt.
+/// The expiry time of a node-generated key, which is the same for every retry.
 fn own_until(key: usize, known: Option<&Known>, now: u64) -> Option<ClusterTime> {
     is_own(key).then(|| ClusterTime(known.map_or(now + OPERATION_TTL_MS, |(_, _, ends, _)| *ends)))
 }
 
-/// What the model says to an act: what it refuses, or the place that a `stat` must show, if any, or the fence.
+/// The model's prediction for an action: a rejection, or the expected path of a `Stat` and fence of a lock, if any.
 pub(crate) type Verdict = Result<(Option<Place>, Option<u64>), RejectionKind>;
 
 pub(crate) fn username(user: usize) -> String {
     format!("user{user}")
 }
 
-/// Of a user or a group.
+/// The name of a user or a group.
 pub(crate) fn name(with: usize) -> String {
     if with < USERS { username(with) } else { format!("group{with}") }
 }
@@ -109,7 +109,7 @@ impl Stage {
         stage
     }
 
-    /// Proposes something that the story takes as it comes.
+    /// Proposes a command without comparing its result with the model.
     pub(crate) fn run(&mut self, command: Command) -> CommandResult {
         self.propose(Proposal::new(command))
     }
@@ -120,7 +120,7 @@ impl Stage {
         assert!(self.log.len() < 10_000, "a job finds no end");
         let before = self.store.clone();
         let answer = apply(&mut self.store, self.log.len() as u64, &stamped).expect("no fault in memory");
-        // The beginning of a walk moves the clock.
+        // Starting a sweep advances the clock.
         self.model.now = self.model.now.max(query::cluster_time(&self.store).expect("no fault in memory").0);
         assert!(answer.is_ok() || effects(&before).eq(effects(&self.store)), "{stamped:?} was refused and took effect");
         answer
@@ -185,7 +185,7 @@ impl Stage {
                 self.blobs
             }
         };
-        // Whether the first blob is still named on these servers is the state machine's own affair.
+        // The model does not track whether the first blob is still referenced on these servers.
         good &= !matches!(copies, Copies::WrongEpoch | Copies::TooOld);
         let age = if matches!(copies, Copies::TooOld) { RECEIPT_TTL_MS + 1 } else { RECEIPT_TTL_MS };
         let mut receipts: Vec<_> = chosen
@@ -216,13 +216,13 @@ impl Stage {
         (content, good)
     }
 
-    /// Acts one step; panics where state machine and model part.
+    /// Runs one step, and panics if the state machine and the model disagree.
     pub(crate) fn step(&mut self, step: &Step) {
         let step = &self.as_sender(step);
         self.prepare_schema(step);
         self.model.revoke_locks();
         let before = self.model.clone();
-        // Who names an operation shows the last tokens as well.
+        // A step with an operation also presents the most recent lock tokens.
         let last = self.tokens.iter().rev().take(8).map(|(_, fence)| *fence);
         let fences: Vec<u64> = last.filter(|it| step.operation.is_some() && before.may_show(step.user, *it)).collect();
         self.model.shown = fences.clone();
@@ -230,7 +230,7 @@ impl Stage {
             Some(both) => both,
             None => return,
         };
-        // Equal fingerprints are of equal requests.
+        // Equal fingerprints must belong to equal requests.
         let first = step.operation.and_then(|(key, print)| {
             let known = self.operations.get(&(step.user, key))?;
             (known.0 == print).then(|| known.3.clone())
@@ -284,7 +284,7 @@ impl Stage {
 
     fn compare(&mut self, step: &Step, before: Model, answer: CommandResult, verdict: Verdict) {
         match (answer, verdict) {
-            // The first blob may or may not be in the way; the model then goes by what came.
+            // The model does not know whether the reused blob is still referenced, so it accepts this rejection.
             (Err(no), Ok(_)) if no.kind == RejectionKind::StaleReceipt && step.uses_old_blob() => self.model = before,
             (Err(no), Err(kind)) if no.kind == kind => {}
             (Ok(outcome), Ok((place, fence))) => {
@@ -312,7 +312,7 @@ impl Stage {
         }
     }
 
-    /// The command of a step, and what the model makes of it. Nothing for a step that proposes nothing of interest.
+    /// Builds a step's command and applies it to the model. Returns `None` if there is no result to compare.
     fn cue(&mut self, step: &Step) -> Option<(Command, Verdict)> {
         let user = user_id(step.user);
         let stat = |place: Place| (Some(place), None);

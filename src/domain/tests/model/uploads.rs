@@ -1,4 +1,4 @@
-//! Uploads in several extents: what the model makes of them, and how they are acted out.
+//! Multi-extent uploads: their model, and the commands for their actions.
 
 use ringmaster_domain::terms::{FileRef, NewContent, NewExtent, Purpose};
 use ringmaster_domain::{Command, ContentId, RejectionKind, command, query};
@@ -7,12 +7,12 @@ use crate::model::acts::{Aim, Copies};
 use crate::model::reference::{Model, Place, Proof};
 use crate::model::stage::{Stage, Verdict, path_ref, user_id};
 
-/// An upload ends when nothing has come for so long.
+/// An upload expires after this time without new data.
 const IDLE_MS: u64 = 8000;
-/// Above all blobs, which contents of one extent are called after.
+/// Above all blob ids, which single-extent contents use as their ids.
 const FIRST: u128 = 1 << 100;
 
-/// An upload as the model knows it: it came to its end, or is under way.
+/// An open or closed upload in the model.
 #[derive(Clone, Debug)]
 pub(crate) struct Sent {
     pub(crate) user: usize,
@@ -21,18 +21,18 @@ pub(crate) struct Sent {
     pub(crate) ends: u64,
     pub(crate) over: bool,
     aim: Goal,
-    /// As it was begun, to be begun again.
+    /// The original purpose, for a retry of `BeginUpload`.
     begun: Purpose,
-    /// What was added last, to be sent again.
+    /// The last addition, for a retry.
     last: Option<command::AddExtents>,
 }
 
-/// What an upload is to become.
+/// The file that an upload creates or updates.
 #[derive(Clone, Debug)]
 pub(crate) enum Goal {
     Write(Place),
-    /// A file by its id is followed wherever it goes meanwhile. The last is the id and the version that `If-Match` names: it is
-    /// judged when the upload ends.
+    /// A file that is given by id is followed through moves. The last field is the id and version from `If-Match`,
+    /// which are checked when the upload finishes.
     Update(Option<u64>, Option<Place>, Proof, Option<(u64, u64)>),
 }
 
@@ -49,7 +49,7 @@ impl Sent {
         self.size() + self.tail
     }
 
-    /// Whether so much may be added, and it is added.
+    /// Adds the extents and the tail if they are valid, and returns whether they were.
     fn add(&mut self, extents: &[u64], tail: u64) -> bool {
         let ended = !self.size().is_multiple_of(64) || (self.size() == 0 && !self.extents.is_empty());
         let last = extents.len().saturating_sub(1);
@@ -69,7 +69,7 @@ impl Sent {
 }
 
 impl Model {
-    /// Whether what was sent may become this.
+    /// Checks that `user` may finish an upload into this target.
     pub(crate) fn may_become(&self, user: usize, goal: &Goal) -> Result<Place, RejectionKind> {
         match goal {
             Goal::Write(place) => self.may_put(user, place).map(|()| place.clone()),
@@ -99,7 +99,7 @@ impl Model {
 }
 
 impl Stage {
-    /// The model's number of one of the uploads that were ever begun; of one that never was where there is none.
+    /// The index of one of the uploads that were ever begun, or an unused index if there are none.
     fn sent(&self, pick: usize) -> usize {
         pick % self.model.uploads.len().max(1)
     }
@@ -125,7 +125,7 @@ impl Stage {
     }
 
     fn hash(&self) -> Vec<u8> {
-        // Another one after each step.
+        // The value differs after each step.
         self.log.len().to_be_bytes().to_vec()
     }
 
@@ -155,7 +155,7 @@ impl Stage {
         }
     }
 
-    /// The same upload once more: its user hears how far it has come, and nobody else has one of this id.
+    /// Retries `BeginUpload`. The upload's user gets its current offset, and other users cannot reuse the id.
     pub(crate) fn begin_again(&self, user: usize, pick: usize) -> Option<(Command, Verdict)> {
         let number = self.sent(pick);
         let sent = self.model.uploads.get(number).filter(|sent| !sent.over)?;
@@ -200,7 +200,7 @@ impl Stage {
         };
         let uneven = |size: &u64| !size.is_multiple_of(64) || *size == 0;
         let last = sizes.len().saturating_sub(1);
-        // What the command alone tells comes before how far the upload is.
+        // The command's own shape is validated before its offset.
         let shaped = sizes.iter().enumerate().all(|(position, size)| !uneven(size) || (position == last && tail == 0));
         let ends = self.model.now + IDLE_MS;
         let verdict = self.model.sending(user, number).and_then(|sent| {
@@ -225,7 +225,7 @@ impl Stage {
         Some((command.into(), verdict))
     }
 
-    /// What was added last is there already.
+    /// Retries the last addition, which has already been applied.
     pub(crate) fn add_again(&mut self, user: usize, pick: usize) -> Option<(Command, Verdict)> {
         let number = self.sent(pick);
         let last = self.model.uploads.get(number)?.last.clone()?;
@@ -280,7 +280,7 @@ impl Stage {
         (command::EndUpload { user: user_id(user), upload_id: id_of(number) }.into(), Ok((None, None)))
     }
 
-    /// What a user is told of an upload is what the model knows of it.
+    /// Asserts that the reported offset of an upload matches the model.
     pub(crate) fn assert_told(&self, upload_id: ContentId, offset: u64) {
         if let Some(bytes) = self.bytes_in_parts(upload_id) {
             assert_eq!(offset, bytes, "{upload_id}");
@@ -290,13 +290,13 @@ impl Stage {
         assert_eq!(offset, self.model.uploads[number].offset(), "upload {number}");
     }
 
-    /// A reader keeps one of the contents that were ever sent, where there is anything to be kept.
+    /// Pins the content of one of the uploads, and ignores a rejection.
     pub(crate) fn pin(&mut self, pick: usize) {
         let content_id = id_of(self.sent(pick));
         self.run(command::PinContent { user: user_id(0), content_id, ttl_ms: IDLE_MS }.into()).ok();
     }
 
-    /// All that is under way is listed to who sends it.
+    /// Asserts that a user's list of uploads matches that user's open uploads in the model.
     pub(crate) fn assert_listed(&self, user: usize) {
         let page = query::uploads(&self.store, user_id(user), None, 1000).expect("no fault in memory");
         let told = page.expect("an account").uploads;

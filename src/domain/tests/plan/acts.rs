@@ -1,12 +1,12 @@
-//! What a random story of file servers is made of.
+//! The actions from which random sequences of file server failures are generated.
 
 use proptest::prelude::*;
 
-/// In what state a disk comes back.
+/// The state of a disk when its server starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disk {
     Intact,
-    /// An image from before, put back.
+    /// Rolled back to an earlier image.
     Stale,
     /// Everything is gone but the identity.
     Wiped,
@@ -14,13 +14,13 @@ pub(crate) enum Disk {
     Holed,
     /// A new disk with a new identity.
     New,
-    /// As a power cut left it: what was written last is gone, and it does not vouch for the rest yet.
+    /// After a power failure: the last write is lost, and the other copies are not yet verified.
     Unsure,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) enum Act {
-    /// `lost` of the chosen servers have no copy when it is committed.
+    /// Writes a file. The receipts of `lost` of the chosen servers are missing from the commit.
     Write {
         lost: u8,
         late: bool,
@@ -33,14 +33,14 @@ pub(crate) enum Act {
     Delete {
         file: usize,
     },
-    /// So many extents of an upload, of a new one where there is none of that number.
+    /// Adds extents to an upload, or to a new upload if none has that index.
     Send {
         upload: usize,
         extents: u8,
         lost: u8,
         late: bool,
     },
-    /// It becomes a new file, or a version of one.
+    /// Finishes an upload as a new file, or as a new version of `file`.
     Finish {
         upload: usize,
         file: Option<usize>,
@@ -49,20 +49,20 @@ pub(crate) enum Act {
     GiveUp {
         upload: usize,
     },
-    /// A part of an upload, of a new one where there is none of that number.
+    /// Adds a part to a multipart upload, or to a new upload if none has that index.
     Part {
         upload: usize,
         number: u32,
         lost: u8,
         late: bool,
     },
-    /// So many commands of its completion.
+    /// Runs up to `steps` commands of a multipart completion.
     Complete {
         upload: usize,
         steps: usize,
         late: bool,
     },
-    /// The machine starts, or starts again, and asks to be admitted.
+    /// The machine starts or restarts, and registers.
     Start {
         machine: usize,
         disk: Disk,
@@ -70,20 +70,20 @@ pub(crate) enum Act {
     Kill {
         machine: usize,
     },
-    /// The directory gives it up, whether or not it lives.
+    /// The directory marks the server as down, even if it is running.
     Down {
         machine: usize,
     },
-    /// Its restart is announced, or is waited for no longer.
+    /// Announces a server's restart, or cancels the announcement.
     Announce {
         machine: usize,
         within_ms: u64,
     },
-    /// An image of the disk is kept.
+    /// Saves an image of the disk.
     Image {
         machine: usize,
     },
-    /// A copy goes bad, or is gone, and nobody knows.
+    /// Silently corrupts or deletes a copy.
     Rot {
         machine: usize,
         copy: usize,
@@ -108,7 +108,7 @@ pub(crate) enum Act {
     Wait {
         ms: u64,
     },
-    /// A server tells what it holds, having read it all or not.
+    /// A server reports its copies, after verifying them if `scrub` is set.
     Inventory {
         machine: usize,
         scrub: bool,
@@ -117,19 +117,19 @@ pub(crate) enum Act {
     Rebalance {
         stop: bool,
     },
-    /// The leader falls, and with it all that it had in mind.
+    /// The leader changes, and its in-memory state is lost.
     NewLeader,
-    /// So many pieces of work, of which about `trouble` percent go wrong somehow.
+    /// Runs up to `pieces` tasks, in which about `fault_percent` percent of the steps fail.
     Work {
         pieces: usize,
         trouble: u8,
         seed: u64,
     },
-    /// A command that was under way arrives.
+    /// Delivers a delayed command.
     Command {
         pick: usize,
     },
-    /// A deletion that was under way arrives.
+    /// Delivers a delayed deletion.
     Deletion {
         pick: usize,
     },

@@ -1,4 +1,4 @@
-//! What must be true once nothing goes wrong any more.
+//! The state to which the cluster must converge once the faults stop.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,12 @@ use crate::plan::acts::{Act, Disk};
 use crate::plan::machines::Dice;
 use crate::plan::sim::Sim;
 
-/// After so many rounds, each a second long, everything has to be done.
+/// All work must be done after this many rounds of one second.
 const ROUNDS: usize = 60;
 
 impl Sim {
-    /// Trouble ends: what is under way arrives, the dead are given up or come back, and the job has its time.
+    /// Stops the faults: delivers delayed messages, marks unresponsive servers as down, clears full disks, and runs the
+    /// repair rounds.
     pub(crate) fn calm(&mut self, dice: &mut Dice) {
         while !self.commands.is_empty() {
             let pick = dice.roll(99) as usize;
@@ -59,7 +60,7 @@ impl Sim {
         self.now += 1000;
     }
 
-    /// Every machine comes back with the disk that it has, however long it has to wait for that.
+    /// Restarts every absent machine with its current disk, after waiting long enough for it to be admitted.
     pub(crate) fn all_return(&mut self) {
         for machine in 0..self.machines.len() {
             let known = self.server(machine);
@@ -96,13 +97,13 @@ impl Sim {
         self.assert_no_orphans();
     }
 
-    /// What is still on a list cannot be helped.
+    /// Asserts that no work which is still pending could be done.
     fn assert_nothing_owed(&self, scene: &ClusterView, up: usize) {
         for (key, _) in self.store.scan(Table::Repairs, &[], None, 1000).expect("no fault in memory") {
             let file = crate::plan::sim::place_in(&key[1..]);
             let content = self.extent(file).expect("a repair is owed to an extent");
             let stuck = mend(&self.store, scene, file, &content, None).expect("no fault in memory");
-            // Where no copy is left, there is something to try for ever.
+            // An extent without any valid copy is retried forever.
             let dead = !content.replicas.iter().any(|replica| scene.servers[&replica.server_id].counts(replica));
             assert!(stuck.is_none() || dead, "{file} is owed a repair that could be made: {stuck:#?}");
             let damaged = content.replicas.iter().any(|replica| replica.damaged);
@@ -124,14 +125,14 @@ impl Sim {
             });
             assert!(!unsound || needed, "server {} could be made sound: {server:?}", server.server_id);
         }
-        // A walk for balance waits while files are in danger.
+        // A rebalance waits while files are at risk.
         let waits = |kind: &SweepKind| *kind == SweepKind::Balance && up < scene.copies;
         let running: Vec<_> = self.running().into_iter().filter(|kind| !waits(kind)).collect();
         assert!(running.is_empty() || !self.is_sound(scene), "walks find no end: {running:?}");
     }
 
-    /// What is on the disks of servers that serve is what records name. A released copy that cannot be adopted stays while
-    /// its extent is short of copies.
+    /// Asserts that serving servers hold only recorded copies. A released copy that cannot be adopted stays while its
+    /// extent is short of copies.
     fn assert_no_orphans(&self) {
         for (number, machine) in self.machines.iter().enumerate() {
             let Some(server) = self.server(number) else { continue };
@@ -141,7 +142,7 @@ impl Sim {
             for (blob, stored) in &machine.disk.blobs {
                 let named = self.named().iter().any(|(_, content)| {
                     let here = |replica: &ringmaster_domain::Replica| {
-                        // In the place of one that does not count it may yet be taken.
+                        // A different copy may still be adopted in place of an invalid recorded copy.
                         replica.server_id == server.server_id
                             && (replica.copy_id == stored.copy_id || !server.counts(replica))
                     };
@@ -163,7 +164,7 @@ impl Sim {
         }
     }
 
-    /// After a walk for balance: primaries are level, and backups are at their primaries' successors.
+    /// Asserts that, after a rebalance, primaries are spread evenly and backups are on their primaries' successors.
     pub(crate) fn assert_level(&self) {
         let scene = ClusterView::read(&self.store, |_| BTreeSet::new()).expect("no fault in memory");
         if scene.ring.len() < scene.copies || !self.is_sound(&scene) {
@@ -171,8 +172,8 @@ impl Sim {
         }
         let counts: Vec<u64> = scene.ring.iter().map(|id| scene.servers[id].primaries).collect();
         let (least, most) = (counts.iter().min().expect("a server"), counts.iter().max().expect("a server"));
-        // A file that no disk has any more stays where it is named, and may be one of many. And nothing is taken from who
-        // has no more than an even share: 3, 3, 3 and 0 stay as they are.
+        // Lost files cannot move, and there may be many. Also, no primary is taken from a server with at most an even
+        // share, so 3, 3, 3 and 0 stay as they are.
         let counts_at = |replica: &ringmaster_domain::Replica| scene.servers[&replica.server_id].counts(replica);
         let lost = |(_, extent): &(ExtentAt, Extent)| !extent.replicas.iter().any(counts_at);
         let share = counts.iter().sum::<u64>().div_ceil(counts.len() as u64);
@@ -196,7 +197,7 @@ impl Sim {
         !scene.servers.values().any(unsound)
     }
 
-    /// No walk is under way: it ended, or rests.
+    /// The sweeps that are running, as opposed to finished or paused.
     pub(crate) fn running(&self) -> Vec<SweepKind> {
         let signal = ringmaster_domain::query::signal(&self.store).expect("no fault in memory");
         let kinds = SweepKind::ALL.into_iter().zip(signal.sweeps);

@@ -1,4 +1,4 @@
-//! Bugs that the stories of file servers have to catch, each planted. `docs/develop/testing.md` has the list of all of them.
+//! Injected bugs that the planner's tests must catch. `docs/develop/testing.md` lists all injected bugs.
 
 use ringmaster_types::injected_bug::InjectedBug;
 

@@ -1,4 +1,4 @@
-//! Stories told by themselves, because random ones come to them too seldom.
+//! Fixed sequences that random generation reaches too rarely.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::plan::machines::Dice;
 use crate::plan::sim::Sim;
 use ringmaster_testkit::rerun;
 
-/// A repair whose new copy does not count any more when its commit arrives is refused, and the file is still owed one.
+/// A repair is rejected if its new copy is no longer valid at the commit, and the file stays queued for repair.
 #[test]
 fn a_repair_that_came_too_late_is_still_owed() {
     rerun::begin();
@@ -20,7 +20,7 @@ fn a_repair_that_came_too_late_is_still_owed() {
     let down = |machine| Act::Down { machine };
     sim.act(&down(1));
     sim.act(&down(2));
-    // With one server alone, one copy is accepted.
+    // With only one server up, a single copy is accepted.
     sim.act(&Act::Write { lost: 0, late: false });
     let file = *sim.files.first().expect("it was written");
     sim.start(1, Disk::Intact);
@@ -44,7 +44,7 @@ fn a_repair_that_came_too_late_is_still_owed() {
     sim.assert_whole();
 }
 
-/// A disk image brings back a copy that was deleted. It is as good as any other, and a repair may take it as it is.
+/// A disk image brings back a deleted copy. The copy is valid, and a repair may adopt it.
 #[test]
 fn a_deleted_copy_that_an_image_brings_back_counts_again() {
     let mut sim = Sim::new();
@@ -64,7 +64,7 @@ fn a_deleted_copy_that_an_image_brings_back_counts_again() {
     sim.start(machine, Disk::Stale);
     let other = sim.machine(left[0].server_id).expect("it answers");
     sim.act(&Act::Drain { machine: other });
-    // Before an inventory tells of it.
+    // Repair runs before an inventory reports the copy.
     sim.act(&Act::Work { pieces: 99, trouble: 0, seed: 1 });
     assert!(replicas(&sim).iter().any(|copy| copy.copy_id == deleted.copy_id), "it was taken as it is");
     sim.calm(&mut Dice(1));

@@ -1,4 +1,4 @@
-//! The leader's job on simulated machines, as `directory::replication` does it; each step may go wrong.
+//! The leader's repair job, as in `directory::repair`, on simulated machines. Any step may fail.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,16 +17,16 @@ use ringmaster_domain::{
 use crate::plan::machines::Dice;
 use crate::plan::sim::{GRACE_MS, Sim};
 
-/// Of a story that lasts seconds.
+/// Short, because a test sequence lasts only seconds.
 const PATIENCE: GracePeriods = GracePeriods { lone_ms: 2_000, out_ms: 8_000 };
 
-/// What becomes of one step.
+/// The outcome of one simulated request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Good,
-    /// It is not done.
+    /// The request is never executed.
     Lost,
-    /// It is done some time, or never; whoever waits for it learns nothing.
+    /// The request is executed later or never, and its sender gets no response.
     Late,
 }
 
@@ -39,7 +39,7 @@ fn fate(trouble: u8, dice: &mut Dice) -> Fate {
 }
 
 impl Sim {
-    /// Servers that do not answer. The leader may not have noticed.
+    /// A random subset of the unresponsive servers, because the leader may not have noticed all of them.
     fn suspects(&self, dice: &mut Dice) -> BTreeSet<ServerId> {
         let silent = self.servers().into_values().filter(|server| server.is_serving());
         silent.map(|server| server.server_id).filter(|id| self.machine(*id).is_none() && dice.roll(2) == 0).collect()
@@ -59,14 +59,15 @@ impl Sim {
         }
     }
 
-    /// Takes on what is due. Whether the round has come to its end with that; the next one starts at the front.
+    /// Queues the tasks that are due. Returns false if the round has ended; the next round then starts from the
+    /// beginning.
     pub(crate) fn plan(&mut self, room: usize, dice: &mut Dice) -> bool {
         let servers = query::servers(&self.store).expect("no fault in memory");
         let full = servers.iter().filter(|server| server.full);
         let observed = Observed {
             now: ClusterTime(self.now),
             suspect: self.suspects(dice),
-            // Nobody reads here, so full servers lose what they can at once.
+            // There are no readers here, so full servers erase their garbage immediately.
             pressed: full.map(|server| server.server_id).collect(),
             unread_before: ClusterTime(self.now),
             round: self.round.clone(),
@@ -93,7 +94,8 @@ impl Sim {
         !idle
     }
 
-    /// No file twice, no more than there is room for, nothing listed that is longer than a command takes.
+    /// Asserts that no extent is planned twice, that the plan fits `capacity`, and that no list exceeds a command's
+    /// limit.
     fn assert_planned(&self, tasks: &[Task], room: usize) {
         let mut files = BTreeSet::new();
         for task in tasks {
@@ -113,7 +115,8 @@ impl Sim {
         assert!(files.len() <= room, "{} files for a room of {room}", files.len());
     }
 
-    /// Nothing is done for a file whose copies are all there, or on servers that are waited for.
+    /// Asserts that no repair is planned for an extent whose copies are all valid or on servers within their grace
+    /// period.
     fn assert_not_awaited(&self, candidate: &OwedExtent) {
         let (extent, servers) = (self.extent(candidate.at).expect("it is there"), self.servers());
         let counted = extent.replicas.iter().filter(|replica| servers[&replica.server_id].counts(replica)).count();
@@ -159,7 +162,7 @@ impl Sim {
                             self.erase(machine, copy);
                             gone.push(copy);
                         }
-                        // It is asked once more, and the first request arrives in the end.
+                        // The deletion will be requested again, and this first request arrives late.
                         Fate::Late => self.deletions.push((machine, copy)),
                         Fate::Lost => {}
                     }
@@ -199,14 +202,14 @@ impl Sim {
         );
     }
 
-    /// Whether the file needs no more.
+    /// Repairs an extent, and returns whether it needs no further work.
     fn mend(&mut self, candidate: &OwedExtent, trouble: u8, dice: &mut Dice) -> bool {
         let scene = ClusterView::read(&self.store, |_| self.suspects(dice)).expect("no fault in memory");
         let scene = scene.waiting(PATIENCE, ClusterTime(self.now));
         let Some(extent) = self.extent(candidate.at) else { return true };
         let mend =
             mend(&self.store, &scene, candidate.at, &extent, candidate.goal.as_deref()).expect("no fault in memory");
-        // Nothing can be done for it now, which need not mean that nothing is owed to it.
+        // Nothing can be done for the extent now, but it may still need a repair.
         let Some(mend) = mend else { return candidate.goal.is_some() };
 
         let (mut receipts, mut made, mut bad) = (Vec::new(), Vec::new(), Vec::new());
@@ -238,7 +241,7 @@ impl Sim {
                 if fate == Fate::Late {
                     self.commands.push(Command::Rehome(command::Rehome { changes: vec![change] }));
                 }
-                // Unknown is treated like refused: whichever comes first holds.
+                // An unknown outcome is treated like a rejection: the first of `Rehome` and `Condemn` to commit wins.
                 self.condemn(made, trouble, dice);
                 false
             }
@@ -273,7 +276,7 @@ impl Sim {
                 if there.is_some_and(|there| self.machines[there].good(mend.blob_id).is_some()) {
                     let (wished, now) = (CopyId(self.fresh()), self.now);
                     let copy_id = self.machines[machine].take(mend.blob_id, wished, mend.listed_at(target), now);
-                    // The answer may be lost after all was done.
+                    // The response may be lost after the copy was stored.
                     if fate(trouble, dice) == Fate::Good {
                         receipts.push(self.receipt(target, copy_id));
                         made.push(CopyAt { server_id: target, blob_id: mend.blob_id, copy_id });
@@ -302,7 +305,7 @@ impl Sim {
         }
     }
 
-    /// On the state that it was made for, a change leaves no fewer copies than there were.
+    /// Asserts that a change, applied to the state that it was planned for, drops only surplus copies.
     fn assert_safe(&self, change: &NewHome) {
         let count = |store: &MemoryStore, at: ExtentAt| {
             let extent = ringmaster_domain::query::extent(store, at).expect("no fault in memory");
@@ -325,8 +328,9 @@ impl Sim {
         assert!(new >= old.min(self.policy().copies as usize), "{change:?} goes from {old} to {new}");
     }
 
-    /// What the directory makes of a server's inventory. Of a blob that a record names there under another copy, that
-    /// record's copy cannot be there, and the one that is may be all there is: it is not condemned.
+    /// The commands that the directory derives from a server's inventory. If the disk has a different copy of a blob
+    /// than the record, the recorded copy is reported as missing. The stored copy may be the last one, so it is not
+    /// condemned.
     pub(crate) fn inventory(&self, machine: usize, scrub: bool) -> Vec<Command> {
         let Some(server) = self.server(machine) else { return Vec::new() };
         let (server_id, host) = (server.server_id, &self.machines[machine]);

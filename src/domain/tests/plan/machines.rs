@@ -1,10 +1,10 @@
-//! Simulated file servers: what is on their disks, under which identity.
+//! Simulated file servers, with their disks and identities.
 
 use std::collections::BTreeMap;
 
 use ringmaster_domain::{BlobId, CopyId, Epoch, Incarnation, ServerId, ServerUuid};
 
-/// One copy as the disk has it. A disk has one place for each blob.
+/// A copy on a disk. A disk holds at most one copy of each blob.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stored {
     pub(crate) copy_id: CopyId,
@@ -24,7 +24,7 @@ pub(crate) struct Machine {
     pub(crate) disk: Disk,
     pub(crate) image: Option<Disk>,
     pub(crate) alive: bool,
-    /// As which it was admitted last.
+    /// The server id and epoch of the last registration.
     pub(crate) admitted: Option<(ServerId, Epoch)>,
 }
 
@@ -34,7 +34,7 @@ impl Machine {
         Self { disk, image: None, alive: false, admitted: None }
     }
 
-    /// Whether it answers as this server in this epoch.
+    /// Whether the machine is running as this server in this epoch.
     pub(crate) fn answers(&self, id: ServerId, epoch: Epoch) -> bool {
         self.alive && self.admitted == Some((id, epoch))
     }
@@ -43,8 +43,8 @@ impl Machine {
         self.disk.blobs.get(&blob).filter(|stored| stored.good).map(|stored| stored.copy_id)
     }
 
-    /// Makes a copy, as the file server does: what is damaged or listed for deletion gives way, what is good stays and is
-    /// told.
+    /// Stores a copy as a file server does, and returns its id. An existing copy is kept, unless it is damaged or
+    /// listed for deletion.
     pub(crate) fn take(&mut self, blob: BlobId, copy_id: CopyId, listed: &[CopyId], now: u64) -> CopyId {
         let fresh = Stored { copy_id, good: true, since: now };
         let stored = self.disk.blobs.entry(blob).or_insert(fresh);
@@ -54,7 +54,7 @@ impl Machine {
         stored.copy_id
     }
 
-    /// Deletes exactly this copy. Whether it was there.
+    /// Deletes exactly this copy, and returns whether it existed.
     pub(crate) fn delete(&mut self, blob: BlobId, copy_id: CopyId) -> bool {
         let there = self.disk.blobs.get(&blob).is_some_and(|stored| stored.copy_id == copy_id);
         if there {
@@ -64,7 +64,7 @@ impl Machine {
     }
 }
 
-/// Numbers from a seed (SplitMix64), so that a story repeats.
+/// A SplitMix64 generator, so that a test sequence is reproducible.
 #[derive(Clone, Debug)]
 pub(crate) struct Dice(pub(crate) u64);
 

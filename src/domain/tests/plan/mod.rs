@@ -1,6 +1,6 @@
-//! Random stories of file servers that die, return, rot and drain, with a leader that works all the while and whose
-//! every step may go wrong. The promises of `domain::plan` are held against each entry of the log, and against what is
-//! on the simulated disks once the trouble is over.
+//! Random sequences in which file servers fail, return, corrupt copies and drain, while the leader keeps repairing and
+//! any of its steps may fail. The guarantees of `domain::plan` are checked after each log entry, and against the
+//! simulated disks once the faults stop.
 
 mod acts;
 mod calm;
@@ -30,8 +30,8 @@ fn tell(story: &[Act]) -> Sim {
     sim
 }
 
-/// `RINGMASTER_TEST_PLAN_CASES` or `PROPTEST_CASES` sets the number of random cases. A failure prints the shortest story
-/// that still fails, which can become a test of its own.
+/// `RINGMASTER_TEST_PLAN_CASES` or `PROPTEST_CASES` sets the number of random cases. A failure prints the shortest
+/// sequence that still fails, which can become a test of its own.
 fn config() -> ProptestConfig {
     let mut config =
         ProptestConfig { failure_persistence: None, max_shrink_iters: 20_000, ..ProptestConfig::default() };
@@ -51,13 +51,13 @@ fn config() -> ProptestConfig {
 proptest! {
     #![proptest_config(config())]
 
-    /// The ring, what counts, and what is named: looked at after every entry of the log.
+    /// Checks the ring, the valid copies and the recorded copies after every log entry.
     #[test]
     fn no_entry_of_the_log_breaks_a_promise(story in story()) {
         tell(&story);
     }
 
-    /// The dead stay dead: what can be whole is whole, the rest waits, and nothing is left over.
+    /// Failed servers stay down. Every repairable extent is fully replicated, the others wait, and no orphans remain.
     #[test]
     fn all_that_can_be_is_whole_when_trouble_ends(story in story(), seed in any::<u64>()) {
         let mut sim = tell(&story);
@@ -66,7 +66,7 @@ proptest! {
         sim.assert_whole();
     }
 
-    /// The dead return with what they have: files of which no copy could be reached are there again.
+    /// Failed servers return with their data, so files without a reachable copy become available again.
     #[test]
     fn what_was_out_of_reach_comes_back_with_its_disk(story in story(), seed in any::<u64>()) {
         let mut sim = tell(&story);
@@ -79,7 +79,7 @@ proptest! {
         prop_assert!(before.iter().all(|file| sim.entry(*file).is_some()));
     }
 
-    /// Everybody is there: a walk levels the primaries and puts backups at their primaries' successors.
+    /// With all servers up, a rebalance evens out the primaries and places backups on their primaries' successors.
     #[test]
     fn a_walk_for_balance_leaves_a_level_ring(story in story(), seed in any::<u64>()) {
         let mut sim = tell(&story);

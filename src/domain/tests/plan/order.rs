@@ -1,4 +1,4 @@
-//! In what order a round finds what is to be mended.
+//! The order in which a round plans repairs.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::plan::sim::{ADA, Sim, policy};
 
 const SERVERS: u64 = 6;
 
-/// Files with so many copies, on the servers from `first` on, and of so many bytes.
+/// A cluster with one file for each (first server, size). Each file has `copies` copies on consecutive servers.
 fn filled(copies: u64, files: &[(u64, u64)]) -> Sim {
     let mut sim = Sim::new();
     for number in 3..SERVERS {
@@ -40,7 +40,7 @@ fn filled(copies: u64, files: &[(u64, u64)]) -> Sim {
     sim
 }
 
-/// What a whole round takes on, window by window.
+/// The repairs that a complete round plans, grouped by window.
 fn round(sim: &Sim, room: usize) -> Vec<Vec<OwedExtent>> {
     let (mut position, mut windows) = (RoundPosition::default(), Vec::new());
     for _ in 0..1_000 {
@@ -56,7 +56,7 @@ fn round(sim: &Sim, room: usize) -> Vec<Vec<OwedExtent>> {
     panic!("the round finds no end");
 }
 
-/// The extents that name one of the first two servers.
+/// The extents with a copy on one of the first two servers.
 fn on_first_two(sim: &Sim) -> BTreeSet<ExtentAt> {
     let named = |extent: &Extent| extent.replicas.iter().any(|replica| replica.server_id <= ServerId(2));
     sim.extents().iter().filter(|(_, extent)| named(extent)).map(|(at, _)| *at).collect()
@@ -65,8 +65,8 @@ fn on_first_two(sim: &Sim) -> BTreeSet<ExtentAt> {
 proptest! {
     #![proptest_config(crate::plan::config())]
 
-    /// Two of six servers are dead: files with one copy left come before all that have two, wherever they are; in each window the
-    /// smallest come first; and none is passed by.
+    /// Two of six servers are down. Files with one copy left precede all files with two, each window is sorted by size,
+    /// and no file is skipped.
     #[test]
     fn the_fewest_copies_come_first_and_then_the_smallest(
         files in proptest::collection::vec((0..SERVERS, 1..1_000_u64), 1..60),
@@ -88,7 +88,7 @@ proptest! {
         prop_assert_eq!(met, on_first_two(&sim));
     }
 
-    /// One server is being emptied when another one dies: what has one copy left does not wait for what is only moved.
+    /// A server fails while another is draining. Files with one copy left do not wait for the drain's moves.
     #[test]
     fn a_drain_holds_up_no_repair(
         files in proptest::collection::vec((0..SERVERS, 1..1_000_u64), 1..60),

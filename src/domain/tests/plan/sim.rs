@@ -1,4 +1,4 @@
-//! A cluster in memory: the state machine, the machines, and what is under way between them.
+//! An in-memory cluster: the state machine, the machines, and the messages in flight between them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -30,11 +30,11 @@ pub(crate) struct Sim {
     pub(crate) files: BTreeSet<FileId>,
     /// Commands that were sent and may arrive at any time, in any order, or never.
     pub(crate) commands: Vec<Command>,
-    /// The same for deletions.
+    /// Deletions in flight, which may also arrive at any time, in any order, or never.
     pub(crate) deletions: Vec<(usize, CopyAt)>,
-    /// What deletions took from disks, and no image brought back.
+    /// Copies that were erased from disks and not brought back by an image.
     erased: BTreeSet<CopyAt>,
-    /// What the leader has in mind.
+    /// This and the following fields are the leader's in-memory state.
     pub(crate) round: RoundPosition,
     pub(crate) walking: BTreeSet<SweepKind>,
     pub(crate) tasks: VecDeque<ringmaster_domain::plan::Task>,
@@ -97,7 +97,7 @@ impl Sim {
         query::stat(&self.store, ADA, &FileRef::Id(file)).expect("no fault in memory").ok()
     }
 
-    /// Where the only extent of a file is.
+    /// The position of a file's first extent.
     pub(crate) fn place(&self, file: FileId) -> Option<ExtentAt> {
         Some(self.entry(file)?.content?.content_id.start())
     }
@@ -106,7 +106,7 @@ impl Sim {
         query::extent(&self.store, at).expect("no fault in memory")
     }
 
-    /// All extents that records name, those of dead contents too: somebody may read them.
+    /// All recorded extents, including those of dead contents, which may still have readers.
     pub(crate) fn named(&self) -> Vec<(ExtentAt, Extent)> {
         let rows = self.store.scan(Table::Contents, &[], None, usize::MAX).expect("no fault in memory");
         let ids = rows.iter().map(|(key, _)| ContentId(u128::from_be_bytes(key[..].try_into().expect("an id"))));
@@ -117,7 +117,7 @@ impl Sim {
         extents.collect()
     }
 
-    /// All extents of files and of what is still being sent.
+    /// All extents of files and of open uploads.
     pub(crate) fn extents(&self) -> Vec<(ExtentAt, Extent)> {
         self.named().into_iter().filter(|(at, _)| self.extent(*at).is_some()).collect()
     }
@@ -126,7 +126,7 @@ impl Sim {
         query::policy(&self.store).expect("no fault in memory")
     }
 
-    /// The machine that answers as this server, in the epoch that the directory knows.
+    /// The machine that runs as this server, in the epoch that the directory knows.
     pub(crate) fn machine(&self, id: ServerId) -> Option<usize> {
         let epoch = query::server(&self.store, id).expect("no fault in memory")?.epoch;
         self.machines.iter().position(|machine| machine.answers(id, epoch))
@@ -138,7 +138,7 @@ impl Sim {
         self.servers().into_values().find(|server| server.uuid == uuid)
     }
 
-    /// How many copies of each extent count.
+    /// The number of valid copies of each extent.
     fn counted(&self) -> BTreeMap<ExtentAt, usize> {
         let servers = self.servers();
         let count = |extent: &Extent| {
@@ -147,14 +147,14 @@ impl Sim {
         self.extents().iter().map(|(at, extent)| (*at, count(extent))).collect()
     }
 
-    /// What the records are at that a command is to give other copies.
+    /// The current blob id and placement revision of each extent that a `Rehome` command changes.
     fn revisions(&self, command: &Command) -> BTreeMap<ExtentAt, (BlobId, u64)> {
         let Command::Rehome(command::Rehome { changes }) = command else { return BTreeMap::new() };
         let revision = |at| self.extent(at).map(|extent| (at, (extent.blob_id, extent.placement_rev)));
         changes.iter().filter_map(|change| revision(change.at)).collect()
     }
 
-    /// Applies one entry of the log, and holds every promise against it.
+    /// Applies one log entry, and checks every guarantee.
     pub(crate) fn propose(&mut self, command: Command) -> CommandResult {
         self.log += 1;
         assert!(self.log < 50_000, "a job finds no end");
@@ -173,16 +173,16 @@ impl Sim {
         answer
     }
 
-    /// One cycle over exactly the servers that are up.
+    /// Asserts that the ring contains exactly the servers that are up.
     fn assert_ring(&self) {
         let ring = query::ring(&self.store).expect("no fault in memory").order;
         let up = self.servers().into_values().filter(|server| server.state == ServerState::Up);
         assert_eq!(ring, up.map(|server| server.server_id).collect::<Vec<_>>());
     }
 
-    /// Three commands may take from what counts, because they say that it does not: `ServerDown`, `Report`, and
-    /// `RegisterServer` of a disk that is not the one that it was, or that does not vouch for itself. No other leaves a file with fewer than it had, or than
-    /// the policy asks for; and none names a copy that was deleted.
+    /// Only commands that report a loss may invalidate copies: `ServerDown`, `Report`, and `RegisterServer` with a
+    /// changed or unverified disk. Other commands may only drop copies beyond the policy's number. No command may
+    /// record an erased copy.
     fn assert_kept(&self, command: &Command, before: &BTreeMap<ExtentAt, usize>) {
         let telling = matches!(command, Command::ServerDown(_) | Command::Report(_) | Command::RegisterServer(_));
         let copies = self.policy().copies as usize;
@@ -198,7 +198,7 @@ impl Sim {
         }
     }
 
-    /// Carries out a deletion, whenever it arrives.
+    /// Executes a deletion, which may have been delayed.
     pub(crate) fn erase(&mut self, machine: usize, copy: CopyAt) {
         if self.machines[machine].delete(copy.blob_id, copy.copy_id) {
             let named = self.named().iter().any(|(_, content)| {
@@ -311,7 +311,7 @@ impl Sim {
         }
     }
 
-    /// All that is wrong with what the machine holds has been reported.
+    /// Confirms that all of the machine's missing and damaged copies have been reported.
     pub(crate) fn vouch(&mut self, machine: usize) {
         let Some(server) = self.server(machine) else { return };
         let (server_id, epoch) = (server.server_id, server.epoch);
@@ -320,7 +320,7 @@ impl Sim {
         }
     }
 
-    /// Where nothing is yet.
+    /// An unused path.
     pub(crate) fn new_place(&mut self) -> PathRef {
         self.names += 1;
         PathRef { owner: None, path: FilePath::parse(&format!("/{}", self.names)).expect("a path") }
@@ -332,7 +332,7 @@ impl Sim {
         }
     }
 
-    /// Now, or some time, or never.
+    /// Proposes a command now or, if `late`, leaves it in flight.
     pub(crate) fn commit(&mut self, command: Command, late: bool) {
         if late {
             self.commands.push(command);
@@ -346,7 +346,7 @@ impl Sim {
         files.get(pick % files.len().max(1)).copied()
     }
 
-    /// Stores a new blob as the node that takes an upload does; nothing where no server takes it.
+    /// Stores a new blob as a node does for an upload. Returns `None` if there is no receipt.
     pub(crate) fn upload(&mut self, lost: u8) -> Option<NewContent> {
         let blob_id = BlobId(self.fresh());
         let servers = self.servers();
@@ -358,7 +358,7 @@ impl Sim {
             let Some(machine) = self.machine(server_id) else { continue };
             let copy_id = CopyId(self.fresh());
             self.machines[machine].take(blob_id, copy_id, &[], self.now);
-            // Its answer may be lost, or the node that asked.
+            // The server's response may be lost, or the requesting node may fail.
             if position >= usize::from(lost) || lost == 0 {
                 let (epoch, received_at) = (servers[&server_id].epoch, ClusterTime(self.now));
                 receipts.push(Receipt { server_id, epoch, copy_id, received_at });
@@ -378,7 +378,7 @@ impl Sim {
             Disk::Unsure => _ = host.disk.blobs.pop_last(),
             Disk::Stale => match &host.image {
                 Some(image) => host.disk = image.clone(),
-                // Then only who it was is from before.
+                // Without an image, only the disk's incarnation is stale.
                 None => host.disk.last = Some(Incarnation(fresh)),
             },
             Disk::Wiped => host.disk.blobs.clear(),
@@ -402,7 +402,7 @@ impl Sim {
         }
         let host = &mut self.machines[machine];
         let (uuid, last) = (host.disk.uuid, host.disk.last);
-        // Kept on the disk before it is told.
+        // The incarnation is stored on the disk before it is reported.
         host.disk.last = Some(next);
         // One host per disk, so the ring stays in the order of the ids. `cases::machines` covers shared machines.
         let url = format!("http://disk{}", uuid.0);
@@ -422,8 +422,8 @@ impl Sim {
         }
     }
 
-    /// Copies that were deleted, and are there again with an image of the disk. No deletion of them is under way any more:
-    /// the process that it was sent to has ended, and garbage rows outlive what was sent before.
+    /// Accounts for erased copies that a disk image has brought back. Their deletions are no longer in flight: the
+    /// receiving process has ended, and garbage rows outlive earlier requests.
     fn bring_back(&mut self, machine: usize) {
         let Some(server) = self.server(machine) else { return };
         let blobs = &self.machines[machine].disk.blobs;
@@ -453,8 +453,8 @@ impl Sim {
     }
 }
 
-/// A change takes effect on the state of the record that it was made for, or not at all: it may say that a copy is good
-/// which was found bad since.
+/// Asserts that a change applies only to the revision that it was planned for. Otherwise it could declare a copy good
+/// that has since been found damaged.
 fn assert_made_for(command: &Command, answer: &CommandResult, before: &BTreeMap<ExtentAt, (BlobId, u64)>) {
     let (Command::Rehome(command::Rehome { changes }), Ok(Outcome::Rehomed { refused })) = (command, answer) else {
         return;
@@ -466,7 +466,7 @@ fn assert_made_for(command: &Command, answer: &CommandResult, before: &BTreeMap<
     }
 }
 
-/// A place as it stands in a key.
+/// Decodes an extent's position from a row key.
 pub(crate) fn place_in(key: &[u8]) -> ExtentAt {
     let (id, offset) = key.split_at(16);
     ExtentAt {

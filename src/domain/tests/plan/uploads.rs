@@ -1,4 +1,4 @@
-//! Uploads in several extents, whose servers die between the first one and the last.
+//! Multi-extent uploads whose servers fail between the first extent and the last.
 
 use ringmaster_domain::query::{self, UploadStat};
 use ringmaster_domain::rows::Part;
@@ -45,7 +45,8 @@ impl Sim {
         self.commit(command::PutPart { user: ADA, upload_id, number, content }.into(), late);
     }
 
-    /// Of all parts, two at a time. What is late may come when the upload is a file already.
+    /// Completes an upload with all its parts, two pieces at a time. A late command may arrive after the upload has
+    /// become a file.
     pub(crate) fn complete(&mut self, upload: usize, steps: usize, late: bool) {
         let Some(upload_id) = self.in_parts().get(upload).copied() else { return };
         for _ in 0..steps {
@@ -96,7 +97,7 @@ impl Sim {
         }
     }
 
-    /// The log may have it late, in which case another addition may have come first.
+    /// Adds extents. If the command is late, another addition may commit first.
     pub(crate) fn send_extents(&mut self, upload: usize, extents: u8, lost: u8, late: bool) {
         let (upload_id, size) = match self.uploads().get(upload) {
             Some(known) => (known.upload_id, known.size),
@@ -138,7 +139,7 @@ impl Sim {
         upload_id
     }
 
-    /// By what is known now, whenever it arrives.
+    /// Builds `FinishUpload` from the current state, even if the command arrives later.
     pub(crate) fn finish(&mut self, upload: usize, file: Option<usize>, late: bool) {
         let Some(known) = self.uploads().into_iter().nth(upload) else { return };
         let file = file.and_then(|file| self.pick(file)).map(FileRef::Id);

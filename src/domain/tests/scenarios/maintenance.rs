@@ -1,16 +1,16 @@
-//! The verbs of failure and repair.
+//! Scenario verbs for failures and repairs.
 //!
 //! | verb | does |
 //! |---|---|
 //! | `report ID #FILE` | the file's copy on the server was found damaged |
 //! | `drain\|undrain\|remove ID` | |
-//! | `restart ID MS` | announces that the server is away for so long |
-//! | `walk copies\|balance\|stop-balance`, `advance copies\|balance [owed=#3,#4]` | begins or stops a walk; says that the next window is done |
-//! | `mend #FILE [goal=2,3]` | asks what the file needs |
-//! | `prepare NAME #FILE [made=3,2] [goal=2,3]` | copies or verifies on these servers, and tells what the record is to say |
-//! | `commit NAME`, `condemn NAME` | proposes what was prepared; lists the copies that were made for it |
-//! | `due`, `deleted ID [blob=1 copy=12]` | what `plan` finds; all listed copies on a server, or this one, are gone from its disk |
-//! | `garbage`, `repairs`, `walks` | the rows |
+//! | `restart ID MS` | announces that the server returns within `MS` |
+//! | `walk copies\|balance\|stop-balance`, `advance copies\|balance [owed=#3,#4]` | starts or stops a sweep; completes its next window |
+//! | `mend #FILE [goal=2,3]` | prints the file's repair plan |
+//! | `prepare NAME #FILE [made=3,2] [goal=2,3]` | copies or verifies on these servers, and prints the new placement |
+//! | `commit NAME`, `condemn NAME` | proposes a prepared repair; marks its new copies as garbage |
+//! | `due`, `deleted ID [blob=1 copy=12]` | prints the planned tasks; reports a server's garbage, or one copy, as erased |
+//! | `garbage`, `repairs`, `walks` | prints those rows |
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ use ringmaster_domain::{
 use crate::scenarios::script::{Line, number};
 use crate::scenarios::world::World;
 
-/// A repair whose copies are there and whose commit is not.
+/// A repair whose copies are stored but not yet committed.
 pub(crate) struct Prepared {
     change: Option<NewHome>,
     made: Vec<CopyAt>,
@@ -136,7 +136,7 @@ impl World {
                     let server = query::server(&self.store, server_id).expect("no fault in memory");
                     let named = content.replicas.iter().find(|replica| replica.server_id == server_id);
                     self.copies += 1;
-                    // What was verified in place is the copy that it was.
+                    // A copy that is verified in place keeps its id.
                     let copy_id = named.map_or(CopyId(1000 + self.copies), |replica| replica.copy_id);
                     let epoch = server.expect("it is known").epoch;
                     receipts.push(Receipt { server_id, epoch, copy_id, received_at: ClusterTime(self.now) });
@@ -147,7 +147,7 @@ impl World {
                     copy_id: receipt.copy_id,
                 };
                 let made = receipts.iter().map(at).collect();
-                // The judgement is that of `mend`; where it sees nothing to do, copies that were made change nothing.
+                // The repair plan decides: if it finds nothing to do, the new copies change nothing.
                 let change = self.mend_as(place, &content, line).and_then(|mend| mend.settle(&receipts));
                 let says = change.as_ref().map_or("nothing".to_owned(), |change| format!("to say: {}", slots(change)));
                 self.prepared.insert(name, Prepared { change, made });
@@ -210,7 +210,7 @@ impl World {
         mend(&self.store, &scene, at, extent, goal.as_deref()).expect("no fault in memory")
     }
 
-    /// What a whole round finds.
+    /// The tasks of a complete planning round.
     fn tasks(&self) -> Vec<Task> {
         let (now, patience) = (ClusterTime(self.now), self.patience);
         let mut observed = Observed { now, patience, room: 512, ..Observed::default() };

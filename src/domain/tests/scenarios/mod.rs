@@ -1,8 +1,8 @@
-//! Golden scenarios: stories of a cluster as text, in `src/domain/tests/golden/scenarios/*.txt`.
+//! Golden scenarios: scripts for a cluster, in `src/domain/tests/golden/scenarios/*.txt`.
 //!
-//! A line that starts with `>` is a command or a question (`world.rs` and `upkeep.rs` list them), `# ` starts a comment, and the lines
-//! between are what was answered. `UPDATE_GOLDEN=1 cargo test --test domain_scenarios` writes the answers anew; look at
-//! the difference before you commit it. After each command every invariant is checked.
+//! A line that starts with `>` is a command or a query (`world.rs` and `maintenance.rs` list them), `# ` starts a
+//! comment, and the other lines are the expected output. `UPDATE_GOLDEN=1 cargo test -p ringmaster-domain scenarios`
+//! regenerates the output; review the diff before you commit it. Every invariant is checked after each command.
 
 mod maintenance;
 mod script;
@@ -13,13 +13,14 @@ use std::path::Path;
 
 use world::World;
 
-/// Runs a scenario and gives it back with the answers it got.
+/// Runs a scenario and returns its text with the actual output.
 fn replay(text: &str) -> String {
     let mut world = World::default();
     let mut out = String::new();
     for line in text.lines() {
         let Some(command) = line.strip_prefix('>') else {
-            // Old answers are dropped; what else is there stays. `#5` begins an answer: an entry and its id.
+            // Drop the old output, but keep blank lines and comments. A line such as `#5 …` is output that starts with
+            // an entry's id.
             if line.is_empty() || line.starts_with("# ") {
                 writeln!(out, "{line}").expect("a string takes all");
             }

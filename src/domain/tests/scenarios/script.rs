@@ -1,4 +1,4 @@
-//! Words of a scenario line, and the types that they stand for.
+//! Parses the words of a scenario line into domain types.
 
 use std::collections::BTreeMap;
 
@@ -84,7 +84,7 @@ pub(crate) fn path(text: &str) -> PathRef {
     PathRef { owner, path: FilePath::parse(path).expect("a scenario names valid paths") }
 }
 
-/// Some digest of a text: equal for equal texts, which is all that is needed.
+/// A non-cryptographic digest. It only has to be equal for equal texts.
 pub(crate) fn digest(text: &str) -> Sha256 {
     let mut out = [0; 32];
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;

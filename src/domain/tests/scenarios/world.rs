@@ -3,8 +3,8 @@
 //! | verb | does |
 //! |---|---|
 //! | `bootstrap [copies=2]`, `policy copies=3` | |
-//! | `wait MS` | lets cluster time and wall time go by |
-//! | `patience LONE_MS OUT_MS` | for how long a server that is down is waited for; not at all at first |
+//! | `wait MS` | advances cluster time and wall time |
+//! | `patience LONE_MS OUT_MS` | sets the grace periods for a server that is down; initially zero |
 //! | `server NAME [last=N] [next=N]`, `down ID [epoch=1]`, `full ID yes\|no [epoch=1]` | |
 //! | `signup USER`, `login USER WORD`, `logout WORD`, `session WORD` | |
 //! | `group\|ungroup USER NAME`, `join USER GROUP MEMBER [manager]`, `part USER GROUP MEMBER` | |
@@ -13,7 +13,8 @@
 //! | `stat\|ls USER FILE`, `all\|locks USER`, `access USER #FILE read\|write` | |
 //! | `expire`, `reap`, `ring`, `count TABLE` | |
 //!
-//! Those of failure and repair are in `upkeep.rs`. `op=KEY` on a command names an operation; its fingerprint is the rest of the line.
+//! The verbs for failures and repairs are in `maintenance.rs`. `op=KEY` gives a command an idempotency key; the
+//! fingerprint is the digest of the line.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,13 +41,13 @@ pub(crate) struct World {
     pub(crate) patience: GracePeriods,
     index: u64,
     blobs: u128,
-    /// Made by repairs.
+    /// The number of copies that repairs have created.
     pub(crate) copies: u128,
     pub(crate) prepared: BTreeMap<String, Prepared>,
 }
 
 impl World {
-    /// Runs one line; the answers are lines, too.
+    /// Runs one line and returns its output lines.
     pub(crate) fn run(&mut self, text: &str) -> Vec<String> {
         let line = Line::parse(text);
         match line.verb {
@@ -306,7 +307,7 @@ impl World {
     }
 }
 
-/// Adds a page; whether there is another.
+/// Appends a page to `lines`, and returns whether another page follows.
 fn turn(page: Result<Page, Rejection>, lines: &mut Vec<String>, cursor: &mut Option<String>) -> bool {
     match page {
         Ok(page) => {

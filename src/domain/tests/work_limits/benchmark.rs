@@ -45,8 +45,8 @@ impl Results {
     }
 }
 
-/// Each uses the whole search limit, and fills the rest of its 20 KiB with what is slowest to decode or to compare.
-/// None denies anything, so every statement is evaluated.
+/// Each policy uses the whole search limit, and fills the rest of its 20 KiB with the patterns that are slowest to
+/// decode or to compare. None denies anything, so every statement is evaluated.
 fn policies() -> Vec<Vec<Statement>> {
     let searches = [deny(&slow_search()), deny_if("s3:prefix", vec![pattern(&slow_search())])];
     let fillers = [

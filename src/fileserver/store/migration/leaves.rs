@@ -9,10 +9,10 @@ use crate::store::{Store, StoreError, disk};
 use ringmaster_platform::fs;
 
 impl Store {
-    /// Moves the files of format 1 below `root` to their places, durably. Before the store is opened.
+    /// Durably moves the files of format 1 below `root` into the current layout. Call it before opening the store.
     ///
     /// # Errors
-    /// `Full` or `Io`. Each file is in its old place or in its new one then.
+    /// `Full` or `Io`. Each file is then at either its old or its new path.
     pub(crate) fn migrate_layout(root: &Path) -> Result<(), StoreError> {
         let layout = Layout::new(root);
         for shard in shards() {
@@ -31,7 +31,7 @@ impl Store {
                 }
             }
             leaves().try_for_each(|leaf| layout.fence.names(&layout.leaf(shard, leaf))?.sync())?;
-            // One in which somebody has put files of his own stays.
+            // A directory that holds unrelated files is left in place.
             old.iter().for_each(|leaf| _ = fs::remove_dir(leaf));
             layout.fence.names(&dir)?.sync()?;
         }

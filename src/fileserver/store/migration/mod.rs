@@ -2,7 +2,7 @@
 //! resumes at the next start.
 //!
 //! 1. `leaves`: the files of format 1 move to their directories, before anything is served.
-//! 2. `small`: small copies go into packs, while the server is at work.
+//! 2. `small`: small copies are moved into packs, while the server is running.
 //! 3. `trailers`: the other copies of formats 1 and 2 get trailers. Until then `sidecars` serves them.
 //!
 //! Nothing outside this folder knows what a sidecar is.
@@ -22,8 +22,8 @@ use super::Store;
 pub(super) use self::sidecars::OldLeaves;
 
 impl Store {
-    /// Does the steps that run while the server is at work, until `stop` says so. After [`Self::count`]. Returns false if
-    /// packing has failed, which may leave a copy here twice until it is tried again.
+    /// Runs the online steps until `stop` returns true. Call it after [`Self::count`]. Returns false if packing failed,
+    /// which may leave a copy stored twice until a retry.
     pub(crate) fn migrate(self: &Arc<Self>, stop: impl Fn() -> bool) -> bool {
         let packed = self.migrate_small(&stop);
         match &packed {

@@ -5,11 +5,12 @@
 //! blobs/ab/c/abcd….sum    the sidecar: the record, then the pages, each as a trailer has them
 //! ```
 //!
-//! While a sidecar is there it alone is believed. Three rules make that safe without a lock, and through a power cut:
+//! While a sidecar exists, it alone is authoritative. Three rules make that safe without a lock, and across a power
+//! cut:
 //!
-//! - No sidecar is ever made.
-//! - A sidecar goes only after the trailer is durable, or the removal of the data.
-//! - A new copy comes only after the removal of the sidecar is durable.
+//! - No sidecar is ever created.
+//! - A sidecar is removed only after the trailer, or the removal of the data, is durable.
+//! - A new copy is committed only after the removal of the sidecar is durable.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -24,16 +25,16 @@ use crate::store::{CopyRecord, Store, StoreError, disk};
 use ringmaster_platform::fs::{self, DirEntry, File};
 use ringmaster_types::BlobId;
 
-/// The leaf directories that may hold sidecars. Nobody looks for one in the others.
+/// The leaf directories that may hold sidecars. Other directories are not checked for them.
 pub(in crate::store) struct OldLeaves(Vec<[AtomicBool; MAX_LEAVES]>);
 
 impl OldLeaves {
-    /// Each may, until it was listed.
+    /// Assumes that every directory may hold sidecars until it is listed.
     pub(in crate::store) fn unknown() -> Self {
         Self(shards().map(|_| std::array::from_fn(|_| AtomicBool::new(true))).collect())
     }
 
-    /// Learns from the listing of a directory.
+    /// Clears a directory's flag if its listing has no sidecar.
     pub(in crate::store) fn note(&self, (shard, leaf): (u8, u8), entries: &[DirEntry]) {
         if entries.iter().all(|entry| sidecar_in(entry).is_none()) {
             self.0[usize::from(shard)][usize::from(leaf)].store(false, Ordering::Release);
@@ -45,13 +46,13 @@ impl OldLeaves {
     }
 }
 
-/// The blob whose sidecar a file is.
+/// The blob id, if the entry is a sidecar.
 pub(super) fn sidecar_in(entry: &DirEntry) -> Option<BlobId> {
     BlobId::parse(entry.file_name().to_str()?.strip_suffix(".sum")?)
 }
 
 impl Store {
-    /// Opens a copy by its sidecar. Nothing where there is none: then a file that is opened afterwards must have a trailer.
+    /// Opens a copy through its sidecar. `None` if it has none; a file opened after that must have a trailer.
     pub(in crate::store) fn open_old(&self, blob_id: BlobId) -> Result<Option<CopyFile>, StoreError> {
         let Some(sidecar) = self.open_sidecar(blob_id).transpose() else { return Ok(None) };
         let data = self.open_data(blob_id)?;
@@ -68,12 +69,12 @@ impl Store {
         Ok(Some(CopyFile { data, trailer }))
     }
 
-    /// The size of a blob whose file has `length` bytes, where it has a sidecar.
+    /// The size of a blob whose file has `length` bytes; `None` if it has no sidecar.
     pub(in crate::store) fn size_in_old(&self, blob_id: BlobId, length: u64) -> Option<u64> {
         Some(self.open_sidecar(blob_id).transpose()?.map_or(length, |sidecar| sidecar.record.size))
     }
 
-    /// Removes a blob's sidecar from the directory `names`, durably. The caller holds the shard's lock.
+    /// Durably removes a blob's sidecar from `dir`. The caller holds the shard's lock.
     pub(in crate::store) fn clear_old(&self, blob_id: BlobId, names: &Names<'_>) -> Result<(), StoreError> {
         if self.old.contains(position(blob_id)) && disk::remove(&self.sidecar(blob_id))? {
             names.sync()?;

@@ -1,6 +1,6 @@
-//! Small copies that have files of their own go into packs, while the server is at work. That is also what follows when
-//! `store.pack_below` is raised. The file goes once the copy is synced in its pack and was read back. In between the copy is there
-//! twice: the packed one is read, and a deletion takes both.
+//! Moves small copies from individual files into packs while the server is running, also after `store.pack_below` is
+//! raised. A file is removed once the packed copy is synced and read back. Until then the copy exists twice: reads use
+//! the packed one, and a deletion removes both.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,14 +11,14 @@ use crate::store::{Shard, Store, StoreError};
 use ringmaster_platform::hashing::sha256;
 use ringmaster_types::BlobId;
 
-/// Copies that share a sync. Writes to their shard wait meanwhile: eyeballed, for a quarter of a second on a disk that turns.
+/// Each batch blocks writes to its shard, for an estimated quarter of a second on a spinning disk.
 const AT_ONCE: usize = 8;
 
 impl Store {
-    /// Packs the small copies that [`Self::count`] has found in files of their own, until `stop` says so. How many there were.
+    /// Packs the small files that [`Self::count`] found, until `stop` returns true. Returns the number packed.
     ///
     /// # Errors
-    /// `Full`, `Refused`, `Unready` or `Io`. What is left is served from its files.
+    /// `Full`, `Refused`, `Unready` or `Io`. The remaining copies are served from their files.
     pub(super) fn migrate_small(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
         let mut failure = None;
         for (shard, leaf) in positions() {
@@ -52,7 +52,7 @@ impl Store {
         failure.map_or(Ok(self.repacked.load(Ordering::SeqCst)), Err)
     }
 
-    /// Of one shard. Each is seen to its end whatever becomes of the others, because a packed copy hides its files.
+    /// Packs blobs of one shard. Each move is finished even if others fail, because a packed copy hides its file.
     fn repack(self: &Arc<Self>, blobs: &[BlobId]) -> Result<(), StoreError> {
         let mut shard = self.shard(position(blobs[0]).0);
         let begun: Vec<_> = blobs.iter().map(|blob_id| self.copy_to_pack(*blob_id)).collect();
@@ -63,18 +63,18 @@ impl Store {
         ended.into_iter().collect()
     }
 
-    /// Returns `None` if there is no sound copy to pack. The caller holds the shard's lock.
+    /// Returns `None` if there is no intact copy to pack. The caller holds the shard's lock.
     fn copy_to_pack(self: &Arc<Self>, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
         self.packs.rest(blob_id);
         match self.read_file(blob_id).and_then(|reader| Ok((reader.record(), reader.all()?))) {
             // Either copy may be the recorded one. The directory erases the other.
             Ok((record, _)) if self.packs.head(blob_id)?.is_some_and(|packed| packed.copy_id != record.copy_id) => {}
-            // Also where it is packed already: nobody knows whether that one was read back.
+            // Write the copy even if it is already packed, because that record may never have been read back.
             Ok((record, bytes)) if sha256(&bytes) == record.sha256 => return self.packs.put(&record, &bytes).map(Some),
             Ok((record, _)) => _ = self.damage(blob_id, Some(record.copy_id), String::new()),
-            // Damage is reported, and the copy stays as it is until a sound one takes its place.
+            // Damage is reported, and the copy stays until an intact one replaces it.
             Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
-            // No failure of this step, which would have the disk taken for one that refuses writes.
+            // Returning this read error would mark the disk as refusing writes.
             Err(error) => {
                 tracing::warn!(%blob_id, %error, "cannot read a small copy: the next start tries to pack it again")
             }
@@ -82,8 +82,8 @@ impl Store {
         Ok(None)
     }
 
-    /// Keeps the packed copy where it reads back right, and else the files. Pages that it shares with other records may come from
-    /// the kernel's memory: what the disk holds of those is the scrubber's to find.
+    /// Keeps the packed copy if it reads back correctly, and otherwise the file. Pages shared with other records may
+    /// come from the page cache; the scrubber checks those on disk.
     fn keep_one(&self, shard: &mut Shard, blob_id: BlobId, written: &Outcome) -> Result<(), StoreError> {
         self.packs.settle(written)?;
         let read = |packed: Packed| packed.read(true).map_err(|what| StoreError::Damaged { blob_id, what });

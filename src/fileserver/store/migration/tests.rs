@@ -16,7 +16,8 @@ const COPY: CopyId = CopyId(7);
 const NEW: CopyId = CopyId(8);
 const SIZE: usize = CHUNK_BYTES as usize + 17;
 
-/// Leaves a copy with a sidecar in a store that has not counted yet. The file that it is to become.
+/// Stores a copy with a sidecar in a store that has not counted its copies yet. Returns the bytes that its file must
+/// have after the migration.
 fn put_old(store: &Arc<Store>, blob_id: BlobId, bytes: &[u8]) -> Vec<u8> {
     put(store, blob_id, COPY, bytes).expect("stored");
     let whole = file(store, blob_id);
@@ -37,7 +38,7 @@ fn migrate(store: &Arc<Store>) -> u64 {
     store.migrate_large(|| false).expect("migrated")
 }
 
-/// The only copy is served before and after, and ends as the file `whole`.
+/// Checks that the only copy is served before and after the migration, and that its file then equals `migrated_file`.
 fn expect_migrated(store: &Arc<Store>, bytes: &[u8], whole: &[u8]) {
     assert!(read_all(store, BLOB).expect("served at once") == bytes);
     let begun = store.read(BLOB).expect("opens");
@@ -60,7 +61,7 @@ fn a_trailer_in_any_state_is_not_believed_and_is_written_again() {
     let states: [fn(&mut Vec<u8>); 5] = [
         |file| file.truncate(SIZE + 3),
         |file| file.truncate(file.len() - 1),
-        // The length has reached the disk; then the record too; then all, and the sidecar is not removed.
+        // Three crash states: only the length is durable; the record is too; everything is, but the sidecar remains.
         |file| file[SIZE..].fill(0),
         |file| file[SIZE..SIZE + 12].fill(0),
         |_| {},

@@ -1,8 +1,8 @@
-//! Copies with sidecars get trailers, one by one, while the server is at work. The bytes stay where they are.
+//! Converts sidecars into trailers, one copy at a time, while the server is running. The data is not moved.
 //!
-//! The copy is checked; the trailer is appended, synced and read back; then the sidecar goes. A trailer that an earlier try has
-//! left is written again, because nobody knows whether it was synced. The shard's lock is not held meanwhile: a copy that is
-//! deleted gets its trailer in a file that has no name any more.
+//! The copy is verified; the trailer is appended, synced and read back; then the sidecar is removed. A trailer from an
+//! earlier attempt is rewritten, because it may not be synced. The shard's lock is not held meanwhile: after a
+//! concurrent deletion, the trailer goes to an unlinked file.
 
 use std::io;
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use crate::store::{CopyRecord, Store, StoreError, disk};
 use ringmaster_platform::fs::File;
 use ringmaster_types::BlobId;
 
-/// The longest rest between two blocks, so that a disk that has hung does not hold up a stop as well. Eyeballed.
+/// Caps the pause between blocks, so that a disk stall does not delay a shutdown as well. An estimate.
 const LONGEST_REST: Duration = Duration::from_millis(100);
 
 impl Store {
-    /// Gives copies their trailers until `stop` says so. How many there were.
+    /// Adds trailers until `stop` returns true. Returns the number of migrated copies.
     ///
     /// # Errors
-    /// `Full`, `Refused` or `Io`. What is left is served by its sidecar.
+    /// `Full`, `Refused` or `Io`. The remaining copies are served through their sidecars.
     pub(super) fn migrate_large(self: &Arc<Self>, stop: impl Fn() -> bool) -> Result<u64, StoreError> {
         let (mut copies, mut failure) = (0, None);
         for at in positions().filter(|at| self.old.contains(*at)).take_while(|_| !stop()) {
@@ -31,10 +31,11 @@ impl Store {
             for blob_id in files_of(&leaf)?.iter().filter_map(sidecar_in).take_while(|_| !stop()) {
                 match self.migrate_copy(blob_id, &stop) {
                     Ok(done) => copies += u64::from(done),
-                    // Damage is reported, and the copy stays as it is until a sound one takes its place.
+                    // Damage is reported, and the copy stays until an intact one replaces it.
                     Err(StoreError::Missing | StoreError::Damaged { .. } | StoreError::Newer(_)) => {}
                     Err(refused @ StoreError::Refused(_)) => return Err(refused),
-                    // Also on a full disk: the next trailer may fit into its file's last block, and its sidecar makes room.
+                    // Continue even on a full disk: the next trailer may fit in its file's last block, and removing its
+                    // sidecar frees space.
                     Err(error) => failure = Some(error),
                 }
             }
@@ -43,10 +44,10 @@ impl Store {
         failure.map_or(Ok(copies), Err)
     }
 
-    /// Whether it got a trailer.
+    /// Returns whether a trailer was added.
     fn migrate_copy(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, StoreError> {
         let path = self.layout.data(blob_id);
-        // Opened before the sidecar: if that is there afterwards, this is no new copy.
+        // Open the data first: if the sidecar still exists afterwards, this file is not a new copy.
         let data = match File::options().read(true).write(true).open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return self.remove_sidecar(blob_id).map(|()| false);
@@ -65,7 +66,7 @@ impl Store {
         self.remove_sidecar(blob_id).map(|()| true)
     }
 
-    /// Checks every chunk, and leaves half of the disk's time to others. Whether it came to the end.
+    /// Verifies every chunk, using half of the disk's time. Returns false if stopped early.
     fn read_through(self: &Arc<Self>, blob_id: BlobId, stop: impl Fn() -> bool) -> Result<bool, StoreError> {
         let mut reader = self.read_file(blob_id)?.past_cache();
         while !reader.is_done() && !stop() {
@@ -76,7 +77,7 @@ impl Store {
         Ok(reader.is_done())
     }
 
-    /// Page by page, because an old blob may be far larger than an extent.
+    /// Writes page by page, because an old blob may be far larger than an extent.
     fn append_trailer(&self, data: &File, sidecar: &Trailer) -> Result<(), StoreError> {
         let CopyRecord { blob_id, copy_id, size, .. } = sidecar.record;
         let path = self.layout.data(blob_id);
@@ -97,7 +98,7 @@ impl Store {
     }
 }
 
-/// Whether the trailer on the disk says all that the sidecar says.
+/// Whether the trailer on disk matches the sidecar.
 pub(super) fn reads_back(data: Arc<File>, sidecar: &Trailer) -> Result<bool, TrailerError> {
     data.forget_cached(0, 0);
     let written = Trailer::open(data, sidecar.record.blob_id)?;

@@ -1,5 +1,5 @@
-//! Small copies that the kernel has in memory are read on the thread that has the call. To wake another one, and to be woken by
-//! it, takes several times as long as the reading.
+//! Reads small copies from the page cache on the calling thread. A round trip to another thread takes several times as
+//! long as the read.
 
 use std::sync::atomic::Ordering;
 
@@ -12,8 +12,8 @@ use ringmaster_platform::fs;
 use ringmaster_types::{BlobId, Sha256};
 
 impl Packs {
-    /// The digest and the checked bytes of a copy, without a wait for the disk. Nothing where that would be needed, and where
-    /// anything fails: [`Self::find`] tells why.
+    /// Returns a copy's digest and verified data without blocking. `None` if that needs disk I/O or fails;
+    /// [`Self::find`] reports the cause.
     pub(in super::super) fn read_cached(&self, blob_id: BlobId) -> Option<(Sha256, Bytes)> {
         if self.always_waits.load(Ordering::Relaxed) {
             return None;
@@ -54,7 +54,7 @@ mod tests {
         let bytes = content(100_000);
         (0..3).for_each(|id| _ = put(&store, BlobId(id), CopyId(1), &bytes).expect("stored"));
         let part = |id, end| Part { blob_id: BlobId(id), start: 7, end };
-        // The kernel may have dropped a page, or be busy with a name: then it gives fewer.
+        // Fewer parts are returned if the kernel has evicted a page or a path lookup would block.
         let most = |parts: &[Part]| {
             let again = || store.read(BlobId(0)).and_then(|reader| reader.all()).map(|_| store.read_cached(parts));
             (0..20).map(|_| again().expect("it is sound")).max_by_key(Vec::len).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Giving back to the disk what deleted copies took, and looking whether what is left is good.
+//! Compaction and scrubbing of pack segments.
 
 use std::collections::BTreeSet;
 
@@ -14,29 +14,29 @@ use crate::hooks::RarePath;
 use ringmaster_types::BlobId;
 use ringmaster_types::simulation::tuned;
 
-/// A segment is cleared when fewer eighths than this are of use in it, and while the disk has little room when fewer than that
-/// are: to move what is left then costs seven times as much as it gives.
+/// A segment is compacted when fewer than this many eighths are live. The higher threshold applies while space is
+/// scarce; compaction then moves up to seven times the bytes that it frees.
 const WORTH_IT: u64 = 4;
 const WORTH_IT_IF_SHORT: u64 = 7;
-/// That is, where less than this part of it is free.
+/// Space is scarce when less than the disk's size divided by this is free.
 const SCARCE: u64 = 10;
 
-/// What is moved between two syncs.
 fn moved_at_once() -> u64 {
     tuned("compaction bytes per sync", 1024 * 1024, 1..=16_384)
 }
 
-/// What a move takes of the disk beside the copies: the segment that they go to is made longer step by step, and the index grows.
+/// The space that compaction needs beyond the copies, because the target segment grows in steps and the index grows
+/// too.
 fn margin() -> u64 {
     tuned("compaction margin bytes", 2 * 1024 * 1024, 32_768..=65_536)
 }
 
-/// What was found in a segment.
+/// The result of scrubbing one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Swept {
     pub(crate) segment: u32,
     pub(crate) copies: u64,
-    /// Of the sound ones.
+    /// The total size of the intact copies.
     pub(crate) bytes: u64,
     pub(crate) damaged: u64,
 }
@@ -64,11 +64,11 @@ impl Packs {
         // retained segment may never become readable, so it holds up compaction only until it is released or space is scarce.
         let unread = self.newest_unread(&numbers, !is_scarce);
         let worth_it = segment_bytes() / 8 * eighths;
-        // What deletions may need is taken only for a move that comes to its end with it.
+        // Use the deletion reserve only for a move that can finish within it.
         let reserve = reserve::share(space);
         let fits_in_reserve = |live: &Live| live.length <= reserve / 4;
         let left_alone = if is_reserve_held { margin() } else { reserve };
-        // Of later ones not all records are in the index yet.
+        // Later segments are not fully indexed yet.
         let through = self.index.through();
         for segment in numbers.into_iter().filter(|segment| *segment < through) {
             let live = self.index.live(segment);
@@ -93,7 +93,7 @@ impl Packs {
         Ok(true)
     }
 
-    /// The part of [`Self::clear_up`] that only adds to the index.
+    /// The part of [`Self::compact`] that only adds to the index.
     pub(in super::super) fn finish_recovery(&self) -> Result<(), StoreError> {
         while self.index.make(&self.segments)? {}
         self.examine_due(&self.segments.numbers()?);
@@ -109,8 +109,7 @@ impl Packs {
         let mut unsettled: Option<Outcome> = None;
         let mut moved = 0;
         self.segments.each(segment, 0, false, |place, head, bytes| -> Result<(), StoreError> {
-            // It must not be deleted between the look at it and the record that says that it lies elsewhere: whoever reads the
-            // records again would have it back.
+            // Prevent a deletion between the lookup and the `Moved` record, or a replay would resurrect the copy.
             let held = lock(head.copy.blob_id);
             self.rest(head.copy.blob_id);
             if !self.is_at(place, &head)? {
@@ -121,7 +120,7 @@ impl Packs {
                 return Ok(());
             }
             let outcome = self.add(&Head { kind: Kind::Moved, ..head }, bytes)?;
-            // Whoever comes for this copy waits until it rests. Others of its shard need not.
+            // Changes to this blob wait for the pending sync. The rest of the shard need not.
             drop(held);
             moved += head.length();
             if moved >= moved_at_once() {
@@ -135,7 +134,7 @@ impl Packs {
         unsettled.map_or(Ok(()), |outcome| self.settle(&outcome))
     }
 
-    /// Whether the copy that is here of a blob is the one at this place.
+    /// Whether the blob's live copy is the record at `place`.
     fn is_at(&self, place: Place, head: &Head) -> Result<bool, StoreError> {
         Ok(self.index.get(&self.segments, head.copy.blob_id)?.is_some_and(|row| row.place == place))
     }
@@ -145,8 +144,8 @@ impl Packs {
         if self.index.is_lost() { Err(StoreError::Unready) } else { Ok(self.index.through()) }
     }
 
-    /// Reads the first segment behind `after` as the disk has it, from front to back, and tells of damaged copies. Nothing where
-    /// there is none up to `last`.
+    /// Reads the first segment after `after`, bypassing the page cache, and reports damaged copies. `None` if there is
+    /// no such segment up to `last`.
     pub(in super::super) fn sweep(
         &self,
         after: Option<u32>,
@@ -157,10 +156,10 @@ impl Packs {
             return Err(StoreError::Unready);
         }
         let is_next = |segment: &u32| after.is_none_or(|after| *segment > after) && *segment <= last;
-        // Also those that somebody has taken away.
+        // Include indexed segments whose file is missing.
         let known = self.segments.numbers()?.into_iter().chain(self.index.segments());
         let Some(segment) = known.filter(is_next).min() else { return Ok(None) };
-        // What is written or settled from now on is not looked at: a part of it may have been read too early.
+        // Ignore records indexed after this point, because the scan may see them partly written.
         let (through, live) = self.index.reach(segment);
         let (mut swept, mut seen) = (Swept { segment, copies: 0, bytes: 0, damaged: 0 }, BTreeSet::new());
         let mut lost = |copy: &CopyRecord| {
@@ -180,7 +179,7 @@ impl Packs {
             Ok(())
         })?;
         if swept.copies < live.copies {
-            // Heads that cannot be read, or the whole file: the index knows whose they are.
+            // Some record headers, or the whole file, are unreadable. The index identifies the affected copies.
             for row in self.index.rows_in(&self.segments, segment)? {
                 let is_missing = row.place < through && !seen.contains(&row.place.offset);
                 if is_missing && self.is_at(row.place, &row.head)? {

@@ -17,7 +17,7 @@ pub struct CopyOnDisk {
     pub copy_id: Option<CopyId>,
     pub size: u64,
     pub path: PathBuf,
-    /// Its data in that file.
+    /// The byte range of the copy's data in the file.
     pub range: Range<u64>,
     pub is_packed: bool,
     /// Whether all checksums match.
@@ -32,7 +32,8 @@ pub struct SegmentOnDisk {
     pub path: PathBuf,
     pub live_copies: u64,
     pub is_newest: bool,
-    /// It has no sound record, or has bytes that belong to none. A server may keep such a segment although nothing in it is live.
+    /// The segment has no valid record, or has bytes outside any record. A server may keep such a segment although
+    /// nothing in it is live.
     pub is_doubtful: bool,
 }
 

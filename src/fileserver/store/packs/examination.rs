@@ -1,10 +1,11 @@
 //! Compares segment files with the index, so that no segment is unlinked while it may hold a copy.
 //!
-//! A count of zero copies is not enough for that. A segment may have been missing, unreadable or half restored when the index
-//! was built, and then holds records that were never counted. So the index also stores how much of each segment it has seen
-//! ([`Coverage`]), and the rest of the file is read once the segment is finished, whenever the file changes, and before it is
-//! unlinked. Records found there are added to the index. A segment with bytes that cannot be read or explained is *retained*:
-//! it is reported, read again at every start and inventory, and unlinked only on request ([`release_segment`]).
+//! A count of zero copies is not enough for that. A segment may have been missing, unreadable or half restored when the
+//! index was built, and then holds records that were never counted. So the index also stores how much of each segment
+//! it has seen ([`SegmentCoverage`]), and the rest of the file is read once the segment is finished, whenever the file
+//! changes, and before it is unlinked. Records found there are added to the index. A segment with bytes that cannot be
+//! read or explained is *retained*: it is reported, read again at every start and inventory, and unlinked only on
+//! request ([`release_segment`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -31,7 +32,7 @@ fn segments_per_call() -> usize {
     tuned_count("segments examined per call", 8, 1..=8)
 }
 
-/// What this process has found out about segment files.
+/// The results of this process's segment examinations.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     /// The retained segments, each with the state of its file when it was read.
@@ -203,7 +204,7 @@ impl Packs {
             return false;
         }
         if segment >= self.index.through() && segment > self.inherited() {
-            // It may still be written to.
+            // The segment may still be written to.
             return false;
         }
         let findings = self.findings();
@@ -268,7 +269,7 @@ impl Packs {
         // Adding known records again would bring deleted copies back each time.
         let has_new_records = found.length > known.length;
         if has_new_records {
-            // The index takes its records for durable, and a file that was just put back may not be.
+            // The index assumes that its records are durable, and a file that was just restored may not be.
             let file = self.segments.open_one(segment)?.ok_or(StoreError::Missing)?;
             self.segments.sync(&file, segment)?;
             observe(|| FileReliedOn(self.segments.path(segment)));
@@ -312,11 +313,11 @@ impl Packs {
             let file = self.segments.path(segment);
             let is_retained = self.is_retained(segment);
             if is_retained && self.index.live(segment).copies > 0 {
-                // Compaction moves the readable ones, and the directory replaces the others.
+                // Compaction moves the readable copies, and the directory replaces the others.
                 is_changed |= self.findings().releasing.insert(segment);
                 continue;
             }
-            // The request goes first, so that it can never apply to a file that is put back later.
+            // Remove the request first, so that it can never apply to a file that is restored later.
             disk::remove(&request.path())?;
             self.findings().releasing.remove(&segment);
             if is_retained && !self.examine(segment) && self.index.live(segment).copies == 0 {
@@ -390,7 +391,7 @@ fn request_for(file: &Path) -> anyhow::Result<PathBuf> {
         "{} is not a pack segment: name the file that the file server's log reports, such as DATA_DIR/packs/ID/0000002a",
         file.display()
     );
-    // A file that the disk cannot even examine is what this command is for.
+    // Ignore I/O errors, because this command exists for files that the disk cannot read.
     ensure!(!matches!(fs::try_exists(&file), Ok(false)), "{} does not exist", file.display());
     Ok(fs::folder_of(fs::folder_of(&file)).join(format!("{REQUEST}{}", name(0))))
 }

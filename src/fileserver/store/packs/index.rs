@@ -1,11 +1,11 @@
-//! Which small copy lies where: a row of RocksDB for each, made from the segments.
+//! The locations of packed copies: one RocksDB row per copy, derived from the segments.
 //!
-//! Its writes are not synced. In the same write as the rows it remembers up to where it knows the segments, and reads on from
-//! there at each start. Where it is damaged it is thrown away and made anew: nothing is in it alone. Where much is stored that
-//! takes minutes, and happens beside all else: until then it is *lost*, and nothing of small copies can be told. On a disk
-//! without any room it is read, and takes nothing.
+//! Index writes are not synced. Each batch also stores the segment position that it covers, and a start replays from
+//! there. A damaged index is discarded and rebuilt, because it holds no original data. In a large store the rebuild
+//! takes minutes and runs in the background; until then the index is *lost* and packed copies are unavailable. On a
+//! full disk the index is opened read-only.
 //!
-//! It also knows which large copies are here: `files`.
+//! The index also lists large copies; see `files`.
 
 mod database;
 mod files;
@@ -35,24 +35,24 @@ use crate::hooks::{RarePath, tuned_count};
 use ringmaster_platform::fs;
 use ringmaster_types::{BlobId, CopyId};
 
-/// So many segments are read while others wait, which takes a second or two.
+/// Maximum segments to replay while other callers are blocked, which takes a second or two.
 fn soon_read() -> usize {
     tuned_count("segments replayed at once", 8, 1..=8)
 }
 
-/// Records that are taken in at once when segments are read again.
+/// Records per index write during a replay.
 pub(super) fn records_per_write() -> usize {
     tuned_count("pack index records per write", 10_000, 1..=16)
 }
 
 struct Open {
-    /// Nothing while it cannot be opened.
+    /// `None` while the database cannot be opened.
     db: Option<Box<dyn Database>>,
-    /// How often it was opened.
+    /// How often the database was opened.
     openings: u64,
-    /// It has to be made anew, by [`Index::make`].
+    /// The index needs [`PackIndex::rebuild`].
     is_lost: bool,
-    /// For good.
+    /// The index is permanently closed.
     is_closed: bool,
 }
 
@@ -60,21 +60,21 @@ pub(super) struct Index {
     dir: PathBuf,
     open: RwLock<Open>,
     levels: Mutex<Levels>,
-    /// Held from reading the levels until they are updated. It is taken while `open` is held, so that reopening the database
-    /// cannot come between a write and its effect on the levels.
+    /// Held from reading the summary until it is updated. It is taken while `open` is held, so that reopening the
+    /// database cannot come between a write and its effect on the summary.
     writing: Mutex<()>,
-    /// Held by whoever makes it anew.
+    /// Held during a rebuild.
     making: Mutex<()>,
-    /// How often something that it knew, or was to know, was lost.
+    /// How often the index was discarded or failed to store an update.
     losses: AtomicU64,
     /// An optional write has failed, so the database may refuse all writes until it is reopened.
     has_failed_write: AtomicBool,
-    /// The opening of the database whose counts were found to match its rows.
+    /// The `open_count` at which the counts were found to match the rows.
     verified: AtomicU64,
 }
 
 impl Index {
-    /// Opens or makes the index in `dir`, and takes in what it does not know yet of the segments.
+    /// Opens or creates the index in `dir`, and replays the records that it lacks.
     pub(super) fn open(dir: PathBuf, segments: &Segments) -> Result<Self, StoreError> {
         let open = RwLock::new(Open { db: None, openings: 0, is_lost: false, is_closed: false });
         let index = Self {
@@ -93,7 +93,7 @@ impl Index {
         }
     }
 
-    /// The segments that something of use is in, as far as is known.
+    /// The segments that have live copies.
     pub(super) fn segments(&self) -> Vec<u32> {
         self.levels().live.iter().filter(|(_, live)| live.copies > 0).map(|(segment, _)| *segment).collect()
     }
@@ -107,7 +107,7 @@ impl Index {
         self.ask(segments, |db| get(db, blob_id))
     }
 
-    /// Nothing also where it would have to wait, or fails.
+    /// Also returns `None` if the lookup would block or fails.
     pub(super) fn get_cached(&self, blob_id: BlobId) -> Option<Row> {
         let open = self.open.try_read()?;
         decode(&open.db.as_ref()?.get_cached(&blob_id.0.to_be_bytes())?)
@@ -121,7 +121,7 @@ impl Index {
         is_present: impl Fn(&Row) -> bool,
     ) -> Result<Vec<(BlobId, CopyId)>, StoreError> {
         self.ask(segments, |db| {
-            // The first key behind the last one.
+            // The smallest key after the last id.
             let end = [&ids.end().to_be_bytes()[..], &[0]].concat();
             let mut found = Vec::new();
             db.scan(&ids.start().to_be_bytes(), &end, Caching::Fill, &mut |key, value| {
@@ -147,9 +147,9 @@ impl Index {
         })
     }
 
-    /// Takes in records in the order in which they lie in the segments, all of them or none.
+    /// Applies records atomically. They must be in segment order.
     pub(super) fn take_in(&self, segments: &Segments, records: &[(Place, Head)]) -> Result<(), StoreError> {
-        // The levels are not held meanwhile: who asks how much is here does not wait for the disk.
+        // The summary is not locked during the write, so that usage queries do not wait for the disk.
         self.ask(segments, |db| {
             let _writing = self.writing.lock();
             let through = self.levels().through;
@@ -192,12 +192,12 @@ impl Index {
         self.levels().live.get(&segment).copied()
     }
 
-    /// The segment up to which all records are known: those before it are finished.
+    /// The segment of the last indexed record. Earlier segments are finished.
     pub(super) fn through(&self) -> u32 {
         self.levels().through.segment
     }
 
-    /// Up to where all records are known, and what of a segment was of use by then.
+    /// The position up to which records are indexed, and the segment's usage at that position.
     pub(super) fn reach(&self, segment: u32) -> (Place, Live) {
         let levels = self.levels();
         (levels.through, levels.of(segment))
@@ -212,18 +212,18 @@ impl Index {
         self.levels().totals
     }
 
-    /// Nothing while it is not open.
+    /// `None` while the database is not open.
     pub(super) fn backlog(&self) -> Option<ringmaster_rocks::Backlog> {
         let open = self.open.try_read()?;
         Some(open.db.as_ref()?.backlog())
     }
 
-    /// Makes durable what is known, so that no row of it names a segment that is removed next.
+    /// Syncs the index, so that no durable row refers to a segment that is about to be removed.
     pub(super) fn sync(&self, segments: &Segments) -> Result<(), StoreError> {
         self.ask(segments, |db| db.sync())
     }
 
-    /// The segment was removed.
+    /// Deletes the rows of a removed segment.
     pub(super) fn forget(&self, segments: &Segments, segment: u32) -> Result<(), StoreError> {
         self.ask(segments, |db| {
             db.write(vec![(segment_key(segment), None), (recovery_key(segment), None)])?;
@@ -250,14 +250,13 @@ impl Index {
         }
     }
 
-    /// Whether it is being made anew.
+    /// Whether the index awaits or is undergoing a rebuild.
     pub(super) fn is_lost(&self) -> bool {
         self.open.read().is_lost
     }
 
-    /// Makes it where it is lost, from where another process may have left off; whether it was.
+    /// Rebuilds a lost index, resuming the work of an earlier process. Returns whether the index was lost.
     pub(super) fn make(&self, segments: &Segments) -> Result<bool, StoreError> {
-        // Nothing is behind it.
         let _making = self.making.lock();
         if !self.is_lost() || self.is_closed() {
             return Ok(false);
@@ -276,12 +275,11 @@ impl Index {
     }
 
     fn levels(&self) -> MutexGuard<'_, Levels> {
-        // Each change is one step.
         self.levels.lock()
     }
 
-    /// Asks the database, and once more after it was opened again: RocksDB takes no more writes after one that failed, also
-    /// when the disk has room again.
+    /// Runs a database operation. On failure, reopens the database and retries once: RocksDB refuses writes after a
+    /// failed one, even when the disk has space again.
     fn ask<T>(
         &self,
         segments: &Segments,
@@ -310,7 +308,7 @@ impl Index {
         }
     }
 
-    /// Opens it again, unless somebody else has done so after `openings`.
+    /// Reopens the database, unless another thread has done so since `open_count` was read.
     fn reopen(&self, segments: &Segments, openings: u64, is_damaged: bool) -> Result<(), StoreError> {
         let mut open = self.open.write();
         if open.is_closed {
@@ -364,12 +362,12 @@ impl Index {
         self.note(|db| put_segment(db, segment, change(self.live(segment))));
     }
 
-    /// Opens it where the disk has no room left to open it for writing. Nothing where it may not know all that is here.
+    /// The fallback for a disk that is too full to open the index for writing. `None` if the index may lack copies.
     fn opened_to_be_read(&self, segments: &Segments) -> Option<(Box<dyn Database>, Levels)> {
         let known = self.levels().through;
         let db = open_database(&self.dir, Access::ReadOnly).ok()?;
         let levels = Levels::read(&*db).ok()?;
-        // Of what this process has written the index missed only what was not acknowledged.
+        // Of this process's writes, the index lacks only unacknowledged ones.
         let is_known = |copy: &CopyRecord| {
             get(&*db, copy.blob_id).is_ok_and(|row| row.is_some_and(|row| row.head.copy.copy_id == copy.copy_id))
         };
@@ -385,12 +383,12 @@ impl Index {
         }
     }
 
-    /// Lets go of the database, which is nobody's then: whoever asks afterwards gets an error.
+    /// Closes the database. Later operations fail.
     pub(super) fn close(&self) {
         let mut open = self.open.write();
         (open.db, open.is_closed) = (None, true);
         drop(open);
-        // Whoever makes it anew sees that, and lets go of it.
+        // Wait until a running rebuild notices and closes its handle.
         drop(self.making.lock());
     }
 
@@ -423,7 +421,6 @@ impl Index {
     }
 }
 
-/// Why it could not be opened.
 enum Failure {
     Index(DatabaseError),
     Store(StoreError),

@@ -1,19 +1,19 @@
 //! Packs: small copies share segment files, and all writes that arrive during one sync share the next.
 //!
-//! A copy in a file of its own costs two syncs and a name; on a disk that needs ten milliseconds for a sync, that is what an
-//! upload of a small file waits for. Here it is a record at the end of the current *segment*, and there is a receipt once that
-//! is synced. A deletion is a record as well. An index says where each copy lies; it follows from the segments and can be made
-//! anew from them (`index.rs`), so that nothing but a record itself can damage its copy: one bad sector is one bad copy.
+//! A copy in its own file costs two syncs and a directory entry, which dominate a small upload when a sync takes 10 ms.
+//! A packed copy is a record appended to the current *segment*, and is acknowledged once that is synced. A deletion is
+//! a record too. The index of locations can be rebuilt from the segments (`index.rs`), so a copy depends only on its
+//! own record: one bad sector is one bad copy.
 //!
-//! A segment is filled with zeros a step ahead of its records: a sync of bytes alone costs half of one that makes a file longer,
-//! whose journal all processes on the disk share.
+//! A segment is zero-filled one step ahead of its records. Syncing data alone costs half as much as a sync that extends
+//! the file, which needs the journal that all processes on the disk share.
 //!
-//! A segment is only ever written at its end, and no more after the process that began it. Once less than half of it is of
-//! use, or less than seven eighths while room is scarce, what is left is moved to the current one and the file removed
-//! ([`Packs::clear_up`]). `examination.rs` decides whether a file may be removed.
+//! A segment is append-only, and only the process that created it writes to it. Once less than half of it is live, or
+//! less than seven eighths while space is scarce, its live records move to the current segment and the file is removed
+//! ([`PackStore::compact`]). `examination.rs` decides whether a file may be removed.
 //!
-//! RocksDB with the bytes in its blob files would be less code. One block that cannot be read ends all its compactions, though,
-//! and then it takes no writes any more: one bad sector would be all small copies of a server.
+//! Storing the data in RocksDB blob files would need less code. But one unreadable block stops all its compactions and
+//! then its writes, so one bad sector would affect all small copies of a server.
 
 mod cached;
 mod compaction;
@@ -57,7 +57,7 @@ use ringmaster_platform::fs::File;
 use ringmaster_rocks::Backlog;
 use ringmaster_types::{BlobId, CopyId};
 
-/// How old what was written is at least, in a power cut, that no disk has still to write, whatever it said.
+/// Writes older than this are assumed to survive a power cut, even on a disk that acknowledges syncs early.
 const UNSURE_SECONDS: u64 = 10 * 60;
 
 /// All small copies of a store.
@@ -65,21 +65,22 @@ pub(super) struct Packs {
     segments: Segments,
     index: Index,
     queue: Mutex<Queue>,
-    /// Told of whenever a sync has come to its end.
+    /// Notified whenever a sync completes.
     settled: Condvar,
-    /// How long each of them took.
+    /// The duration of each sync.
     pub(super) sync_seconds: Histogram,
     reserve: Reserve,
-    /// The first segment that a power cut may have taken something of, if there was one before this process.
+    /// The first segment that a power cut before this start may have damaged.
     changed_lately: u32,
-    /// What was left in segments that could not be cleared up, so that it is not tried again before something has changed.
+    /// The usage of segments that compaction could not empty. They are skipped until it changes.
     stuck: Mutex<BTreeMap<u32, Live>>,
     findings: Mutex<Findings>,
-    /// The kernel or the file system cannot read without waiting. That may be one on the network, where even to open a file waits.
+    /// The kernel or the file system cannot read without blocking. On a network file system, even opening a file may
+    /// block.
     always_waits: AtomicBool,
 }
 
-/// A copy that was found, and can be read also after it is deleted.
+/// An open packed copy, which stays readable after its deletion.
 #[derive(Debug)]
 pub(super) struct Packed {
     file: File,
@@ -88,13 +89,14 @@ pub(super) struct Packed {
 }
 
 impl Packs {
-    /// Opens or makes them in `dir`. Where the index was lost and much is stored, nothing is to be had of it before
-    /// [`Self::clear_up`] has made it anew.
+    /// Opens or creates the packs in `dir`. If a large store has lost its index, packed copies are unavailable until
+    /// [`Self::compact`] has rebuilt it.
     pub(super) fn open(dir: &Path, fresh: Salt, fence: &Fence) -> Result<Self, StoreError> {
         let segments = Segments::open(dir, fresh, fence.clone())?;
         let changed_lately = segments.changed_lately(UNSURE_SECONDS)?;
         let index = Index::open(dir.join("index"), &segments)?;
-        // Also behind those that somebody has taken away: what lies before the last known place is taken for finished.
+        // Skip the numbers of missing segments too, because everything before the last indexed position counts as
+        // finished.
         let numbers = segments.numbers()?;
         let newest = numbers.last().copied().unwrap_or(0).max(index.through()).max(newest::read(dir));
         let packs = Self {
@@ -121,13 +123,13 @@ impl Packs {
         Ok(!Segments::all_in(dir)?.is_empty())
     }
 
-    /// See [`Reserve::room_to_start`].
+    /// See [`DeletionReserve::ensure_startup_space`].
     pub(super) fn room_to_start(dir: &Path) -> Result<(), StoreError> {
         Reserve::of(dir, Fence::default()).room_to_start()
     }
 
-    /// Writes a copy, which is there from [`Self::settle`] on. It replaces any packed copy of the blob. The caller sees to it
-    /// that none is on its way.
+    /// Writes a copy, which replaces any packed copy of the blob after [`Self::wait_durable`]. The caller ensures that
+    /// the blob has no write in flight.
     pub(super) fn put(&self, copy: &CopyRecord, bytes: &[u8]) -> Result<Outcome, StoreError> {
         self.add(&Head { kind: Kind::Stored, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
@@ -137,18 +139,18 @@ impl Packs {
         self.add(&Head { kind: Kind::Moved, copy: *copy, crc: crc32c::crc32c(bytes) }, bytes)
     }
 
-    /// Deletes a copy, which is gone from [`Self::settle`] on; nothing where there is none.
+    /// Writes a deletion record, which takes effect after [`Self::wait_durable`]. `None` if the blob is not packed.
     pub(super) fn delete(&self, blob_id: BlobId) -> Result<Option<Outcome>, StoreError> {
         let Some(row) = self.index.get(&self.segments, blob_id)? else { return Ok(None) };
         let copy = CopyRecord { size: 0, ..row.head.copy };
         self.add(&Head { kind: Kind::Deleted, copy, crc: 0 }, &[]).map(Some)
     }
 
-    /// Does what gives room back, which may need some of what is kept for that.
+    /// Runs work that frees space. If the disk is full, releases the deletion reserve and retries.
     pub(super) fn freeing<T>(&self, mut work: impl FnMut() -> Result<T, StoreError>) -> Result<T, StoreError> {
         match work() {
             Err(StoreError::Full) => {
-                // Somebody else may have given it up a moment ago.
+                // Retry even if there is no reserve: another thread may have just released it.
                 self.reserve.give_up()?;
                 work()
             }
@@ -156,7 +158,7 @@ impl Packs {
         }
     }
 
-    /// Gives up what is kept for that; whether there was any.
+    /// Releases the deletion reserve. Returns whether it was held.
     pub(super) fn give_room(&self) -> Result<bool, StoreError> {
         self.reserve.give_up()
     }
@@ -186,7 +188,7 @@ impl Packs {
                     return Err(damaged(&format!("its pack segment cannot be opened: {error}")));
                 }
                 Err(error) => return Err(error),
-                // It was moved, and its segment removed, between the two looks.
+                // Compaction moved the copy and removed its segment since the lookup.
                 Ok(None) if self.index.get(&self.segments, blob_id)? != Some(row) => {}
                 Ok(None) => return Err(damaged("its pack segment is missing")),
             }
@@ -198,50 +200,49 @@ impl Packs {
         self.index.copies(&self.segments, ids, |row| !self.is_cut_off(row))
     }
 
-    /// What is known of copies in a range that have files of their own, in ascending order.
+    /// The index rows of the unpacked copies in a range, in ascending order.
     pub(super) fn files(&self, ids: &RangeInclusive<u128>) -> Result<Vec<(BlobId, FileRow)>, StoreError> {
         self.index.files(&self.segments, ids)
     }
 
-    /// See [`Index::know_files`].
+    /// See [`PackIndex::update_file_rows`].
     pub(super) fn know_files(&self, files: &[(BlobId, Option<FileRow>)]) {
         if !files.is_empty() {
             self.index.know_files(files);
         }
     }
 
-    /// See [`Index::resume_writes`].
+    /// See [`PackIndex::resume_writes`].
     pub(super) fn resume_index_writes(&self) {
         self.index.resume_writes(&self.segments);
     }
 
-    /// The bytes of all such copies, where the last process has ended in good order.
+    /// The total bytes of unpacked copies, if the last process shut down cleanly.
     pub(super) fn take_file_bytes(&self) -> Option<u64> {
         self.index.take_bytes()
     }
 
-    /// Those that were stored after `first_ms` or not long before the last one that was there by then.
+    /// The unpacked copies stored after `first_ms`, or within the crash window before the last one stored by then.
     pub(super) fn files_stored_lately(&self, first_ms: u64) -> Result<Vec<BlobId>, StoreError> {
         self.index.stored_lately(&self.segments, first_ms, UNSURE_SECONDS * 1000)
     }
 
-    /// The first segment that a power cut may have taken something of, if there was one before this process.
+    /// The first segment that a power cut before this start may have damaged.
     pub(super) const fn changed_lately(&self) -> u32 {
         self.changed_lately
     }
 
-    /// How often something was lost that the index knew or was to know.
+    /// How often the index was discarded or failed to store an update.
     pub(super) fn losses(&self) -> u64 {
         self.index.losses()
     }
 
-    /// Whether it is not known what is here, because the index was lost.
+    /// Whether the index must be rebuilt before packed copies can be found.
     pub(super) fn is_unknown(&self) -> bool {
         self.index.is_lost()
     }
 
-    /// Lets go of the index, so that the next process, or this one, can open it. `file_bytes` are those of all copies with files of
-    /// their own, where they are known.
+    /// Closes the index, so that it can be opened again. `file_bytes` is the total size of unpacked copies, if known.
     pub(super) fn close(&self, file_bytes: Option<u64>) {
         if let Some(bytes) = file_bytes {
             self.index.leave_bytes(bytes);
@@ -249,7 +250,7 @@ impl Packs {
         self.index.close();
     }
 
-    /// See [`Segments::check_in_place`].
+    /// See [`SegmentFiles::check_in_place`].
     pub(super) fn check_in_place(&self) -> Result<(), StoreError> {
         self.segments.check_in_place()
     }
@@ -259,7 +260,7 @@ impl Packs {
         self.index.totals()
     }
 
-    /// That of the index; nothing while it is not open.
+    /// The index's pending work; `None` while it is not open.
     pub(super) fn backlog(&self) -> Option<Backlog> {
         self.index.backlog()
     }
@@ -274,7 +275,7 @@ impl Packed {
         self.row.head.copy
     }
 
-    /// The bytes, or what is wrong with them. `from_disk`, what the kernel remembers of them does not count.
+    /// Returns the verified data, or a description of the damage. `from_disk` bypasses the page cache.
     pub(super) fn read(&self, from_disk: bool) -> Result<Bytes, String> {
         let Row { place, head } = self.row;
         let mut record = vec![0; head.length() as usize];
@@ -290,7 +291,7 @@ impl Packed {
     }
 }
 
-/// The bytes of the copy in a record, or what is wrong with it.
+/// Verifies a record. Returns its data, or a description of the damage.
 fn check<'a>(salt: &Salt, Row { place, head }: &Row, record: &'a [u8]) -> Result<&'a [u8], &'static str> {
     let bytes = record.strip_prefix(&head.sealed(salt, *place)).ok_or("its record does not match what was written")?;
     if crc32c::crc32c(bytes) == head.crc { Ok(bytes) } else { Err("its data fails its checksum") }

@@ -1,26 +1,26 @@
-//! Copies that lie near one another are read in one go, with what lies between them. A disk that turns reads a megabyte in the time
+//! Coalesces the reads of nearby copies, including the gaps between them. A spinning disk reads a megabyte in the time
 //! of one seek.
 
 use super::{Packs, Row, check};
 use ringmaster_types::simulation::tuned;
 use ringmaster_types::{BlobId, Sha256};
 
-/// The copies of one read begin within so many bytes.
+/// The copies of one read start within a span of this size.
 fn span_bytes() -> u64 {
     tuned("neighbour span bytes", 2 * 1024 * 1024, 4_096..=65_536)
 }
 
-/// The most bytes that are read for nothing between two copies. Eyeballed: an SSD reads them in the time of one more access.
+/// Maximum gap between two copies of one read. An estimate: an SSD reads this much in the time of one more access.
 fn gap_bytes() -> u64 {
     tuned("neighbour gap bytes", 256 * 1024, 0..=16_384)
 }
 
-/// A copy, and which of those that were asked for it is.
+/// A copy's position in the request, and its row.
 type Wanted = (usize, Row);
 
 impl Packs {
-    /// Gives `take` the position in `blobs`, the digest and the checked bytes of each copy that has a neighbour among them, while it
-    /// answers true. Whatever fails is passed by: who reads that by itself hears why.
+    /// For each copy that is near another in `blobs`, passes its index, digest and verified data to `visit`, until that
+    /// returns false. Failures are skipped; an individual read reports them.
     pub(in super::super) fn read_neighbours(
         &self,
         blobs: &[BlobId],

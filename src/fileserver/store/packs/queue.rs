@@ -1,8 +1,8 @@
-//! Writing records, and the sync that they share.
+//! Appends records and syncs them in groups.
 //!
-//! Whoever finds no sync under way does it for all that were written by then; what is written meanwhile makes up the next one.
-//! A record counts for nothing before that, and the index does not know of it. So whoever is about to change what is here of a
-//! blob first waits for what was last written of it ([`Packs::rest`]).
+//! A writer that finds no sync in progress syncs all records written so far; records written meanwhile form the next
+//! group. A record is neither effective nor indexed before its sync. Any change to a blob therefore first waits for the
+//! blob's last write ([`PackStore::wait_for_blob`]).
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -19,7 +19,7 @@ use super::{Packs, newest};
 use ringmaster_platform::fs::File;
 use ringmaster_types::BlobId;
 
-/// What becomes of the records that share a sync; nothing before its end.
+/// The result shared by the records of one sync; unset until the sync completes.
 pub(in super::super) type Outcome = Arc<OnceLock<Result<(), StoreError>>>;
 
 /// Records that are written and not synced yet.
@@ -27,14 +27,14 @@ pub(super) struct Queue {
     current: Option<Current>,
     /// The number of the newest segment.
     newest: u32,
-    /// The newest segment of earlier processes. This one writes no more to it, or to an older one.
+    /// The newest segment of earlier processes. This process never writes to it or to an older one.
     inherited: u32,
     records: Vec<(Place, Head)>,
-    /// The files that they lie in, in most cases one.
+    /// The segment files that hold `records`; usually one.
     files: Vec<(u32, Arc<File>)>,
     outcome: Outcome,
     is_syncing: bool,
-    /// The blobs of these records, and of those that are being synced.
+    /// The blobs with a record that is queued or being synced.
     unsettled: BTreeMap<BlobId, Outcome>,
 }
 
@@ -42,11 +42,11 @@ pub(super) struct Queue {
 struct Current {
     file: Arc<File>,
     end: Place,
-    /// How long the file is.
+    /// The length of the file, including zero fill.
     filled: u64,
 }
 
-/// What one sync is for.
+/// The records that one sync covers.
 struct Waiting {
     records: Vec<(Place, Head)>,
     files: Vec<(u32, Arc<File>)>,
@@ -55,11 +55,11 @@ struct Waiting {
 
 impl Packs {
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        // A record is listed after it was written, and what was written and not listed is written over.
+        // A record is queued only after it is written, and unqueued bytes are overwritten.
         self.queue.lock()
     }
 
-    /// Writes a record. It counts for nothing before [`Self::settle`].
+    /// Appends a record, which has no effect before [`Self::wait_durable`].
     pub(super) fn add(&self, head: &Head, bytes: &[u8]) -> Result<Outcome, StoreError> {
         let mut queue = self.queue();
         let (file, place) = queue.room_for(head.length(), &self.segments)?;
@@ -77,8 +77,8 @@ impl Packs {
         self.queue().inherited
     }
 
-    /// Continues behind `segment`, if it is newer than all known ones, which means that it was put back. While records are
-    /// unsettled it does nothing, because their segment is not finished.
+    /// Continues after `segment` if it is newer than all known ones, which means that it was restored. Does nothing
+    /// while records are unsynced, because their segment is not finished.
     pub(super) fn inherit(&self, segment: u32) {
         let mut queue = self.queue();
         if segment > queue.newest && queue.records.is_empty() && !queue.is_syncing {
@@ -104,11 +104,12 @@ impl Packs {
             queue = self.queue();
             queue.is_syncing = false;
             if let Err(error) = &result {
-                // The kernel tells of a failure once. What was written to the same file meanwhile must not believe the next sync.
+                // The kernel reports a failure only once, so records written to the same file meanwhile cannot trust
+                // the next sync.
                 queue.current = None;
                 let next = queue.take();
                 if !synced {
-                    // The index may have been opened again meanwhile, and have synced and taken in some of it.
+                    // A concurrent reopening of the index may have synced and indexed some of the records.
                     let known = self.index.reach(0).0;
                     next.cut_off(known);
                     waiting.cut_off(known);
@@ -120,7 +121,7 @@ impl Packs {
         }
     }
 
-    /// Waits until nothing that was written of a blob is on its way. What becomes of it is told to whoever wrote it.
+    /// Waits until the blob has no write in flight. Any failure is reported to the writer only.
     pub(in super::super) fn rest(&self, blob_id: BlobId) {
         let unsettled = self.queue().unsettled.get(&blob_id).cloned();
         if let Some(outcome) = unsettled {
@@ -128,8 +129,8 @@ impl Packs {
         }
     }
 
-    /// Whether the records were synced, and whether the index has them as well. A panic is a failure: all others would wait for
-    /// ever for an end that does not come.
+    /// Returns whether the records were synced, and the result of syncing and indexing them. A panic becomes an error,
+    /// or the other writers would wait forever.
     fn make_durable(&self, Waiting { records, files, .. }: &Waiting) -> (bool, Result<(), StoreError>) {
         let mut synced = false;
         let made = catch_unwind(AssertUnwindSafe(|| {
@@ -146,8 +147,8 @@ impl Packs {
 }
 
 impl Waiting {
-    /// Cuts off what was written and may not have reached the disk: the next process would find it in the kernel's memory, and take
-    /// it for durable. What the index has is left.
+    /// Truncates records that may not have reached the disk, or the next process would find them in the page cache and
+    /// consider them durable. Indexed records are kept.
     fn cut_off(&self, known: Place) {
         for (segment, file) in &self.files {
             let first = self.records.iter().map(|(place, _)| *place).filter(|place| place.segment == *segment).min();
@@ -191,7 +192,7 @@ impl Queue {
         _ = of.outcome.set(result);
     }
 
-    /// Where a record goes: behind the last one, or to a new segment.
+    /// Returns the position for a record: after the last one, or in a new segment.
     fn room_for(&mut self, length: u64, segments: &Segments) -> Result<(Arc<File>, Place), StoreError> {
         let fits = |current: &Current| u64::from(current.end.offset) + length <= segment_bytes();
         let current = match self.current.take().filter(fits) {

@@ -1,22 +1,22 @@
-//! How a small copy lies in a segment.
+//! The format of a record in a pack segment.
 //!
 //! ```text
 //! head, 92 bytes   magic 4 | kind 4 | size 4 | blob_id 16 | copy_id 16 | stored at 8 | sha256 32 | crc of the bytes 4 | crc 4
 //! bytes
 //! ```
 //!
-//! Integers are big-endian, checksums CRC32C. That of the head covers the salt of the store and the record's place as well:
-//! bytes of a user that look like a record are none, nor is a record that a disk has put in the wrong place.
+//! Integers are big-endian, checksums CRC32C. The header checksum also covers the store's salt and the record's
+//! position, so neither user data that looks like a record nor a misdirected write is accepted.
 
 use crate::store::CopyRecord;
 use ringmaster_types::{BlobId, CopyId, Sha256};
 
 pub(super) const HEAD: usize = FIELDS + 4;
-/// The head without its own checksum.
+/// The length of the header without its own checksum.
 pub(super) const FIELDS: usize = 88;
 const MAGIC: [u8; 4] = *b"RMpk";
 
-/// What tells the records of one store from those of any other.
+/// Distinguishes the records of one store from those of any other.
 pub(super) type Salt = [u8; 16];
 
 /// Where a record begins.
@@ -31,40 +31,38 @@ impl Place {
         (u64::from(self.segment) << 32 | u64::from(self.offset)).to_be_bytes()
     }
 
-    /// From the beginning of `bytes`.
+    /// Decodes the start of `bytes`.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let both = u64::from_be_bytes(*bytes.first_chunk()?);
         Some(Self { segment: (both >> 32) as u32, offset: both as u32 })
     }
 }
 
-/// What a record says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Here is a new copy.
+    /// A new copy.
     Stored = 1,
-    /// Here is a copy that was in another segment.
+    /// An existing copy, written again at a new position.
     Moved = 2,
-    /// The copy is gone. No bytes follow.
+    /// A deletion. No data follows.
     Deleted = 3,
 }
 
-/// The head of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) kind: Kind,
     pub(super) copy: CopyRecord,
-    /// Of the bytes.
+    /// The CRC32C of the data.
     pub(super) crc: u32,
 }
 
 impl Head {
-    /// What the record takes of its segment.
+    /// The length of the record, including its header.
     pub(super) const fn length(&self) -> u64 {
         HEAD as u64 + self.copy.size
     }
 
-    /// The head without its checksum, as the index keeps it too.
+    /// Encodes the header without its checksum, as the index stores it.
     pub(super) fn fields(&self) -> [u8; FIELDS] {
         let mut fields = Vec::with_capacity(FIELDS);
         fields.extend(MAGIC);
@@ -78,7 +76,7 @@ impl Head {
         fields.try_into().expect("the fields above add up to their size")
     }
 
-    /// Nothing where these are no fields of a record.
+    /// `None` if the magic number or the kind is invalid.
     pub(super) fn of_fields(fields: &[u8; FIELDS]) -> Option<Self> {
         let mut rest = &fields[..];
         if take::<4>(&mut rest) != MAGIC {
@@ -101,7 +99,7 @@ impl Head {
         Some(Self { kind, copy, crc: u32::from_be_bytes(take(&mut rest)) })
     }
 
-    /// The head as it stands at `place`.
+    /// Encodes the header with the checksum for `place`.
     pub(super) fn sealed(&self, salt: &Salt, place: Place) -> [u8; HEAD] {
         let fields = self.fields();
         let mut head = [0; HEAD];
@@ -110,11 +108,11 @@ impl Head {
         head
     }
 
-    /// The head at the beginning of `bytes`, which are those at `place`. Nothing where none is there, or a damaged one.
+    /// Decodes the header at the start of `bytes`, which were read at `place`. `None` if there is no valid header.
     pub(super) fn read(salt: &Salt, place: Place, bytes: &[u8]) -> Option<Self> {
         let (fields, rest) = bytes.split_first_chunk::<FIELDS>()?;
         let crc = rest.first_chunk::<4>()?;
-        // The magic first: this is asked of every byte behind a damaged record.
+        // Check the magic number first, because this runs at every offset after a damaged record.
         if fields[..4] != MAGIC || u32::from_be_bytes(*crc) != seal(salt, place, fields) {
             return None;
         }

@@ -1,8 +1,8 @@
-//! Room that is kept for what gives room back.
+//! Disk space reserved for operations that free space.
 //!
-//! A deletion is a record, and the index has to take it in: both need a little of the disk. Where somebody else has filled it,
-//! nothing could be deleted any more. So a file holds some room, and goes when a deletion finds none, or a server
-//! that starts: it cannot say that it is back without a few kilobytes.
+//! A deletion writes a record and updates the index, so nothing could be deleted from a disk that another program has
+//! filled. A reserve file therefore occupies some space. It is removed when a deletion runs out of space, or when a
+//! starting server lacks the few kilobytes that it needs to register.
 
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
@@ -14,17 +14,17 @@ use ringmaster_platform::clock::SharedClock;
 use ringmaster_platform::fs::{self, File, Metadata};
 use ringmaster_types::simulation::tuned;
 
-/// On a small disk it is this part of it.
+/// The reserve is at most the disk's size divided by this.
 const PART: u64 = 50;
 /// The size of one write when the reserve has to be filled.
 const FILL_BYTES: usize = 64 << 10;
 
-/// What a server writes at its start, with the index of its small copies.
+/// The space that a server needs to start, including its pack index.
 fn bytes_to_start() -> u64 {
     tuned("free bytes to start", 1 << 20, 32_768..=65_536)
 }
 
-/// Enough for the index to write what it has in memory, and for some thousand deletions.
+/// Enough to flush the index and record a few thousand deletions.
 fn most_bytes() -> u64 {
     tuned("deletion reserve bytes", 16 << 20, 65_536..=262_144)
 }
@@ -34,25 +34,26 @@ pub(super) struct Reserve {
     fence: Fence,
 }
 
-/// How much is held on such a disk.
+/// The size of the reserve on this disk.
 pub(super) fn share(space: &Space) -> u64 {
     most_bytes().min(space.total / PART)
 }
 
-/// Whether a file holds a reserve of `bytes`. Half is enough, because the size of a ZFS dataset, and with it [`share`], varies.
-/// The length counts too: only filling raises it, and ZFS reports written blocks some seconds late.
+/// Whether a file holds a reserve of `bytes`. Half is enough, because the size of a ZFS dataset, and with it
+/// [`target_size`], varies. The length counts too: only filling raises it, and ZFS reports written blocks some seconds
+/// late.
 fn occupies(metadata: &Metadata, bytes: u64) -> bool {
     // `st_blocks` counts units of 512 bytes.
     metadata.len().max(metadata.blocks() * 512) >= bytes / 2
 }
 
 impl Reserve {
-    /// That of the packs in `dir`.
+    /// The reserve of the packs in `dir`.
     pub(super) fn of(dir: &Path, fence: Fence) -> Self {
         Self { path: dir.join("reserve"), fence }
     }
 
-    /// Gives the room up where a server that starts might find none.
+    /// Releases the reserve if there is too little free space to start.
     pub(super) fn room_to_start(&self) -> Result<(), StoreError> {
         if disk::exists(&self.path)? && disk::space(&self.path)?.free < bytes_to_start() {
             self.give_up()?;
@@ -104,7 +105,7 @@ impl Reserve {
         self.fence.sync_file(file, &self.path)
     }
 
-    /// Gives the room up; whether it was held.
+    /// Removes the reserve file. Returns whether it existed.
     pub(super) fn give_up(&self) -> Result<bool, StoreError> {
         let was_held = disk::remove(&self.path)?;
         if was_held {

@@ -1,5 +1,5 @@
-//! The files that small copies lie in: `packs/SALT/00000001` and so on. They are written from front to back, and never
-//! changed afterwards. Another format of records needs another form of name: a store with one that it does not know is not opened.
+//! Pack segment files: `packs/SALT/00000001` and so on. They are append-only. A new record format needs a new naming
+//! scheme, because a store with unknown file names refuses to open.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -10,25 +10,25 @@ use ringmaster_platform::fs::{self, DirEntry, File};
 use ringmaster_types::injected_bug::{InjectedBug, is_injected};
 use ringmaster_types::simulation::tuned;
 
-/// A step is written in such pieces. Linux keeps what is written at once in one folio, and goes through all of that for each record
-/// and each sync.
+/// Zero fill is written in pieces of this size. Linux keeps a single write in one folio, and walks the whole folio for
+/// each record and each sync.
 static ZEROS: [u8; 16 * 1024] = [0; _];
-/// What a disk reads at once; where it cannot, so much is lost.
+/// The unit that a disk reads, and so the amount lost to one read error.
 const SECTOR: usize = 4096;
-/// So much of a segment is in memory where all of it is read: more than a record has.
+/// The buffer size for scanning a segment; larger than any record.
 const WINDOW: u64 = 4 * 1024 * 1024;
 
-/// A segment grows by so much at a time.
+/// The increment by which a segment grows.
 pub(super) fn step_bytes() -> u64 {
     tuned("pack step bytes", 512 * 1024, 512..=16_384)
 }
 
-/// A segment that is so long is followed by the next one.
+/// The size at which a new segment is started.
 pub(super) fn segment_bytes() -> u64 {
     tuned("pack segment bytes", 32 * 1024 * 1024, 512..=32_768)
 }
 
-/// What the file system says about a segment.
+/// File system metadata of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FileState {
     pub(super) length: u64,
@@ -36,7 +36,7 @@ pub(super) struct FileState {
     pub(super) stamp: u64,
 }
 
-/// What [`Segments::each`] met apart from records.
+/// The anomalies that [`SegmentFiles::scan_records`] found.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Scan {
     /// The file is missing, or the disk could not read all of it.
@@ -53,7 +53,7 @@ pub(super) struct Segments {
 }
 
 impl Segments {
-    /// Those in `packs`, which is made where it is not there.
+    /// Opens the segment folder in `packs`, creating it if needed.
     pub(super) fn open(packs: &Path, fresh: Salt, fence: Fence) -> Result<Self, StoreError> {
         let mut found = Self::all_in(packs)?;
         if found.len() > 1 {
@@ -128,7 +128,7 @@ impl Segments {
         self.dir.join(format!("{segment:08x}"))
     }
 
-    /// All that are there, in the order in which they were written.
+    /// The numbers of all segment files, oldest first.
     pub(super) fn numbers(&self) -> Result<Vec<u32>, StoreError> {
         let mut numbers = Vec::new();
         for entry in super::super::recovery::files_of(&self.dir)? {
@@ -146,11 +146,11 @@ impl Segments {
         Ok(numbers)
     }
 
-    /// The first that was written to no more than `seconds` before the last one was, and the one before it: the times of files are
-    /// written late.
+    /// Finds the first segment modified within `seconds` of the latest modification, and returns its predecessor,
+    /// because file times are persisted late.
     pub(super) fn changed_lately(&self, seconds: u64) -> Result<u32, StoreError> {
         let numbers = self.numbers()?;
-        // One that does not say counts as one of these.
+        // A segment with unreadable metadata counts as recent.
         let changed = |segment: &u32| fs::metadata(self.path(*segment)).map_or(i64::MAX, |file| file.mtime());
         let times: Vec<i64> = numbers.iter().map(changed).collect();
         let newest = times.iter().copied().filter(|at| *at < i64::MAX).max().unwrap_or(0);
@@ -159,7 +159,7 @@ impl Segments {
         Ok(numbers.get(first).copied().unwrap_or(0))
     }
 
-    /// Makes an empty one, with its name durable.
+    /// Creates an empty segment, and syncs its directory entry.
     pub(super) fn create(&self, segment: u32) -> Result<File, StoreError> {
         let names = self.fence.names(&self.dir)?;
         let path = self.path(segment);
@@ -168,7 +168,7 @@ impl Segments {
         Ok(file)
     }
 
-    /// Makes a segment longer, so that it has room for records up to `through`, and says how long it is.
+    /// Zero-fills a segment at least up to `through`, and returns its new length.
     pub(super) fn fill(&self, file: &File, segment: u32, from: u64, through: u64) -> Result<u64, StoreError> {
         let end = through.max((from + step_bytes()).min(segment_bytes()));
         let fill = |at: u64| file.write_all_at(&ZEROS[..ZEROS.len().min((end - at) as usize)], at);
@@ -179,7 +179,7 @@ impl Segments {
         Ok(end)
     }
 
-    /// Writes a record at its place, in one go.
+    /// Writes a record with a single write.
     pub(super) fn write(&self, file: &File, place: Place, head: &Head, bytes: &[u8]) -> Result<(), StoreError> {
         let record = [&head.sealed(&self.salt, place)[..], bytes].concat();
         file.write_all_at(&record, u64::from(place.offset))
@@ -194,7 +194,7 @@ impl Segments {
         self.fence.sync_data(file, &self.path(segment))
     }
 
-    /// Nothing where it is not there any more.
+    /// `None` if the file is missing.
     pub(super) fn open_one(&self, segment: u32) -> Result<Option<File>, StoreError> {
         let path = self.path(segment);
         match File::open(&path) {
@@ -204,7 +204,7 @@ impl Segments {
         }
     }
 
-    /// Nothing also where the disk cannot give it.
+    /// `None` if the file is missing or the disk cannot read it.
     pub(super) fn open_sound(&self, segment: u32) -> Result<Option<File>, StoreError> {
         match self.open_one(segment) {
             Err(StoreError::Io { doing, error }) if disk::is_damage(&error) => {
@@ -215,15 +215,16 @@ impl Segments {
         }
     }
 
-    /// Unlinks one durably. If it came back after the index has forgotten it, its deleted copies would be recovered.
+    /// Unlinks a segment durably. If it reappeared after the index has forgotten it, its deleted copies would be
+    /// recovered.
     pub(super) fn remove(&self, segment: u32) -> Result<(), StoreError> {
         let names = self.fence.names(&self.dir)?;
         disk::remove(&self.path(segment))?;
         names.sync()
     }
 
-    /// Whether no copy was stored behind this place. What was moved there is where it was as well, if that `is_known`; and what was
-    /// deleted there and shows again is deleted again.
+    /// Whether no copy was stored after `place`. A moved copy that `is_known` still exists at its old position, and a
+    /// deleted copy that reappears is deleted again.
     pub(super) fn have_nothing_new_behind(
         &self,
         place: Place,
@@ -246,8 +247,8 @@ impl Segments {
         Ok(true)
     }
 
-    /// Calls `take` with each record from `offset` on and its bytes, window by window. What lies behind a damaged one is found as
-    /// well, and what the disk cannot read is none. `from_disk`, what the kernel remembers does not count, and stays as it is.
+    /// Calls `visit` with each record from `offset` on and its data. Damaged records and unreadable sectors are
+    /// skipped. `from_disk` evicts each window from the page cache before and after reading it.
     pub(super) fn each<E: From<StoreError>>(
         &self,
         segment: u32,
@@ -285,7 +286,7 @@ impl Segments {
                         take(place, head, &window[at + HEAD..end as usize])?;
                         at = end as usize;
                     }
-                    // The next window has all of it.
+                    // The next window holds the entire record.
                     Some((head, _)) if !is_last && head.length() <= WINDOW => break,
                     _ => {
                         scan.has_stray_bytes |= window[at] != 0;

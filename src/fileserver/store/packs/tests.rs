@@ -110,12 +110,12 @@ fn flip(file: &Path, byte: usize) {
     fs::write(file, bytes).expect("written");
 }
 
-/// Where the last record of a segment ends, as no record ends with a zero here.
+/// The end of a segment's last record. No record in these tests ends with a zero byte.
 fn end(segment: &[u8]) -> usize {
     segment.len() - segment.iter().rev().take_while(|byte| **byte == 0).count()
 }
 
-/// What a power cut leaves of an index that is not synced: any earlier state of it, or something that is none.
+/// A power cut can leave the unsynced index in any earlier state, or corrupt.
 #[test]
 fn whatever_is_left_of_the_index_what_was_acknowledged_is_there() {
     let dir = TempDir::new().expect("a temporary directory");
@@ -160,7 +160,7 @@ fn whatever_is_left_of_the_index_what_was_acknowledged_is_there() {
     }
 }
 
-/// Their copies are gone, and said to be; what comes afterwards must not be taken for an old segment's.
+/// The copies in removed segments are reported as gone, and later records must not be attributed to an old segment.
 #[test]
 fn segments_that_were_taken_away_harm_no_later_ones() {
     let dir = TempDir::new().expect("a temporary directory");
@@ -201,7 +201,7 @@ fn segments_that_are_put_back_harm_no_later_copy_and_are_found_by_a_rebuilt_inde
     holds(&open(dir.path()), &copies);
 }
 
-/// Also while the process runs: whoever reads a copy, or looks at everything, tells of it.
+/// A read or a scrub also detects a segment that is removed while the process runs.
 #[test]
 fn a_segment_that_goes_is_noticed() {
     let dir = TempDir::new().expect("a temporary directory");
@@ -273,7 +273,7 @@ proptest! {
     }
 }
 
-/// Somebody uploads the bytes of a record, and has the one before them damaged.
+/// A user uploads the bytes of a record, and the header that precedes them is damaged.
 #[test]
 fn bytes_that_look_like_a_record_are_none() {
     let dir = TempDir::new().expect("a temporary directory");
@@ -346,7 +346,8 @@ fn many_at_once_are_all_there() {
     holds(&open(dir.path()), &copies);
 }
 
-/// A blob leaves a server and comes back as another copy, which is moved; what says that the first one went is cleared away.
+/// A blob is deleted and stored again as another copy. Compaction moves that copy and drops the deletion record of the
+/// first.
 #[test]
 fn a_copy_that_came_back_and_was_moved_outlives_the_index() {
     let dir = TempDir::new().expect("a temporary directory");
@@ -398,7 +399,7 @@ fn a_look_at_everything_finds_what_nobody_reads() {
     let segment = segments(dir.path()).pop().expect("one");
     let at =
         |number: u32| HEAD * number as usize + (1..=number).map(|before| before as usize * 37 % 3000).sum::<usize>();
-    // In the bytes of one, and in the head of another.
+    // Damage the data of one copy and the header of another.
     flip(&segment, at(10) - 1);
     flip(&segment, at(20) + 5);
     let mut damaged = Vec::new();
@@ -409,7 +410,7 @@ fn a_look_at_everything_finds_what_nobody_reads() {
     assert_eq!(packs.sweep(Some(swept.segment), u32::MAX, |_| ()).expect("read"), None);
 }
 
-/// Of one blob, from many sides, while others share the syncs.
+/// A copy is invisible until it is durable, and an operation on its blob can wait for that.
 #[test]
 fn what_is_on_its_way_is_waited_for() {
     let dir = TempDir::new().expect("a temporary directory");

@@ -1,4 +1,4 @@
-//! Who may do what: certificates and capabilities.
+//! Authorization by certificates and capabilities.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use crate::blobs::small::small;
 use crate::blobs::{BLOB, COPY};
 use crate::support::*;
 
-/// A directory node comes with what it asks for, and another file server with what a directory node has signed for it.
+/// A directory node presents an unsigned capability, and another file server one that a directory node has signed.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_call_needs_its_own_capability() {
     let it = Single::start().await;
@@ -66,7 +66,7 @@ async fn every_call_needs_its_own_capability() {
             refused.push(("altered", Some(altered), 401));
             refused.push(("not signed", Some(good.mint()), 401));
             refused.push(("another cluster's directory's", Some(signed(&stranger)), 401));
-            // Nothing is added to its end.
+            // The expiry has no grace period.
             refused.push(("ended a moment ago", Some(good.sign(&tls::signer(&secret()), now_ms)), 401));
         }
         if method.writes() {
@@ -78,7 +78,7 @@ async fn every_call_needs_its_own_capability() {
         let capability = mint(&|it| it.epoch = Some(Epoch(99)));
         unknown_epochs.push(expect_refusal(http, &it.server.url, method, "another epoch's", capability, 403));
         assert_eq!(get(&it.blobs, &it.at(), BLOB, None).await.expect("untouched"), b"some bytes", "{method:?}");
-        // The same call with the right one gets through (and meets what is there).
+        // With the right capability the call is authorized, and its status depends on the stored copy.
         let response = call(http, &it.server.url, method, mint(&|_| ())).await;
         let expected = match method {
             Method::Put => 409,
@@ -86,7 +86,7 @@ async fn every_call_needs_its_own_capability() {
             Method::Delete => 204,
             Method::Get | Method::Head | Method::Inventory | Method::Verify => 200,
             Method::Scrub => 202,
-            // Each of its parts has an outcome of its own.
+            // Each part of a batch has its own outcome.
             Method::PutBatch | Method::GetBatch | Method::DeleteBatch => 200,
         };
         assert_eq!(response.status().as_u16(), expected, "{method:?}");
@@ -116,7 +116,7 @@ async fn expect_refusal(
     }
 }
 
-/// By its own clock, which may be wrong, a file server that starts would take what has ended for as long as it likes.
+/// A starting file server's own clock may be wrong, so relying on it could accept capabilities that expired long ago.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_signed_waits_until_the_time_is_told() {
     let directory = Directory::new();
@@ -138,7 +138,7 @@ async fn what_is_signed_waits_until_the_time_is_told() {
     }
 }
 
-/// Who has no certificate of the cluster comes to no call, and neither does a member of another role.
+/// Callers without a certificate of the cluster are refused, and so are members with another role.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_directory_nodes_and_file_servers_are_answered() {
     let it = Single::start().await;
@@ -165,11 +165,11 @@ async fn only_directory_nodes_and_file_servers_are_answered() {
         let client = Members::new(credentials, |client| client).member(expected).expect("a client");
         client.get(&url).bearer_auth(&get).send().await.expect_err(who);
     }
-    // Plain HTTP is told so, and nothing else.
+    // Plain HTTP gets only a hint to use TLS.
     let plain = ringmaster_trust::http().build().expect("a client");
     let answer = plain.get(url.replace("https://", "http://")).bearer_auth(&get).send().await.expect("an answer");
     assert_eq!(answer.status().as_u16(), 400);
-    // The other way round: another server at the address is not believed.
+    // The client also rejects another server at the expected address.
     let elsewhere = ServerAddress { uuid: ServerUuid(1), ..it.at() };
     let error = put(&it.blobs, &elsewhere, BlobId(9), b"x").await.expect_err("it is another server");
     assert!(

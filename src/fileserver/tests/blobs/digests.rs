@@ -178,7 +178,8 @@ async fn a_bit_that_flips_on_the_wire_between_servers_is_fetched_again() {
     assert!(get(&it.blobs, &target.address(), BLOB, None).await.expect("read") == bytes);
 }
 
-/// The source's record and checksums agree with the order, as after a flip in its memory behind its own check.
+/// The source's record and checksums agree with the copy request, as if a bit had flipped in its memory after its own
+/// check.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_between_servers_is_checked_by_its_sha_256() {
     let it = Single::start().await;

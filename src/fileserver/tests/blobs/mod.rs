@@ -116,7 +116,7 @@ async fn a_body_that_breaks_off_is_not_stored() {
     assert!(matches!(it.blobs.head(&it.at(), BLOB).await, Err(BlobError::Missing { .. })));
 }
 
-/// As a client does that is none of ours.
+/// Uses a raw connection, as a third-party client might.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_is_cut_stores_nothing() {
     let it = Single::start().await;
@@ -139,7 +139,7 @@ async fn a_connection_that_is_cut_stores_nothing() {
         connection.write_all(format!("{head}{rest}").as_bytes()).await.expect("sent");
         connection.shutdown().await.expect("closed");
         let mut answer = String::new();
-        // However it ends, it is no success.
+        // The connection may end in any way except with a success.
         let _ = connection.read_to_string(&mut answer).await;
         assert!(!answer.starts_with("HTTP/1.1 2"), "{rest:?} is answered {answer}");
         assert!(matches!(it.blobs.head(&it.at(), BLOB).await, Err(BlobError::Missing { .. })), "{rest:?}");

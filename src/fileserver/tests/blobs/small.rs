@@ -1,4 +1,4 @@
-//! Small copies that share their calls.
+//! Small copies that are batched into shared calls.
 
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -40,7 +40,7 @@ async fn small_copies_that_go_together_share_no_fate() {
     assert!(metric(it.server.server.monitored_at(), "index_memory_bytes").await > 0);
     assert_eq!(metric(it.server.server.monitored_at(), "index_stopped").await, 0);
 
-    // Small parts come together as well, of damaged copies and ones that are gone too.
+    // Small reads are batched too, including those of damaged and missing copies.
     flip(&it.server.data_file(BlobId(2)), 17);
     it.blobs.delete(&it.at(), BlobId(7), CopyId(2)).await.expect("deleted");
     for blobs in [it.blobs.clone(), it.blobs.in_background()] {
@@ -58,7 +58,7 @@ async fn small_copies_that_go_together_share_no_fate() {
     }
 }
 
-/// A disk that turns up nothing for one copy, as one with a bad sector that it tries again and again.
+/// The disk hangs on one copy, as when it keeps retrying a bad sector.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_small_copy_that_the_disk_does_not_give_holds_up_no_other() {
     let it = Single::start().await;
@@ -66,7 +66,7 @@ async fn a_small_copy_that_the_disk_does_not_give_holds_up_no_other() {
     for id in 0..20 {
         it.blobs.put_small(&at, small(id, 100)).await.expect("stored");
     }
-    // Whoever opens one waits for somebody at its other end.
+    // Opening a FIFO blocks until its other end is opened.
     let stuck = (0..5).map(|id| {
         let path = it.server.data_file(BlobId(id));
         std::fs::remove_file(&path).expect("it was there");
@@ -84,8 +84,8 @@ async fn a_small_copy_that_the_disk_does_not_give_holds_up_no_other() {
     for other in others {
         assert_eq!(other.expect("read"), content(100));
     }
-    // The disk gives up: nobody at the other end, so to say. Not once but on and on, by handles that outlive the names: each
-    // thread of the server that waits for one of them holds up the end of this test's runtime.
+    // Unblock the readers of the FIFOs. This repeats, through handles that outlive the names, because any server thread
+    // that is still blocked would keep this test's runtime from ending.
     std::thread::spawn(move || {
         loop {
             for file in &stuck {

@@ -1,4 +1,4 @@
-//! A disk that runs out while copies come many in a call.
+//! A disk that fills up during batched puts.
 
 use futures_util::future::join_all;
 use ringmaster_protocol::batch::BatchedCopy;
@@ -7,7 +7,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn room_or_inodes_that_end_in_mid_batch_cost_no_copy_that_has_its_receipt() {
-    // The last one has every other copy in a file of its own.
+    // In the last case, every second copy has a file of its own.
     for (options, pack_below) in [("16m", PACKED), ("16m", 0), ("64m,nr_inodes=100", 60_000)] {
         let Some(disk) = SmallDisk::mount(options) else { return };
         let directory = Directory::new();

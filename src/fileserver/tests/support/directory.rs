@@ -26,29 +26,29 @@ use ringmaster_types::{ClusterId, Epoch, PublicKey, ServerId, ServerUuid};
 use super::{CLUSTER, bind, secret};
 use ringmaster_harness::tls;
 
-/// What a test wants the directory to say, and what it was told.
+/// The responses that a test configures, and the requests that the directory has received.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     pub(crate) cluster_id: Option<ClusterId>,
     pub(crate) servers: BTreeMap<u128, ServerEntry>,
     pub(crate) keys: BTreeMap<u128, PublicKey>,
-    /// As the directory sees the servers.
+    /// Whether heartbeat responses say that the server is unknown.
     pub(crate) forgotten: bool,
     pub(crate) state: Option<ServerState>,
     pub(crate) registrations: u64,
-    /// Every request to be admitted, also those that were refused.
+    /// All registration requests, including refused ones.
     pub(crate) requests: Vec<RegisterRequest>,
-    /// How requests to be admitted are answered instead.
+    /// If set, registrations are refused with this status and message.
     pub(crate) refusal: Option<(u16, &'static str)>,
-    /// So many are admitted without being told.
+    /// The number of further registrations that take effect but get an error response.
     pub(crate) lost_answers: u32,
-    /// Its nodes have not agreed on the time yet.
+    /// Whether the nodes have yet to agree on the time.
     pub(crate) has_no_time: bool,
     pub(crate) inventory_ms: Option<u64>,
     pub(crate) reports: Vec<InventoryReport>,
     pub(crate) refuses_reports: bool,
     pub(crate) sums: Vec<InventorySum>,
-    /// Whether the records come to these sums.
+    /// Whether the directory reports that inventory sums match its records.
     pub(crate) agrees: bool,
     pub(crate) heartbeats: BTreeMap<String, Vec<HeartbeatRequest>>,
 }
@@ -71,7 +71,7 @@ impl Directory {
         Self { ledger: Arc::new(Mutex::new(ledger)), secret, urls: Arc::default() }
     }
 
-    /// One more node; all nodes share what they know.
+    /// Starts another node and returns its URL. All nodes share one state.
     pub(crate) async fn node(&self) -> String {
         let (listener, url) = bind().await;
         self.urls.lock().expect("not poisoned").push(url.clone());

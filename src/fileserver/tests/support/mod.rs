@@ -1,5 +1,5 @@
-//! What the tests of the file server share: the directory's side of registration and heartbeats (the directory itself
-//! has tests of its own), and servers on free ports with data directories of their own.
+//! Shared by the file server's tests: a fake directory for registration and heartbeats, and servers on free ports with
+//! data directories of their own.
 
 pub(crate) mod directory;
 
@@ -28,7 +28,8 @@ use sha2::Digest;
 use tokio::net::TcpListener;
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(0xc1);
-/// Up to which size copies are packed in a server that is a process of its own; none in all others, whose files the tests look at.
+/// The environment variable that sets `pack_below` in a child process. Without it nothing is packed, so that tests can
+/// inspect the files.
 pub(crate) const PACK_BELOW: &str = "RINGMASTER_TEST_PACK_BELOW";
 /// How long a condition may take to come true. Generous: machines are shared.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
@@ -51,7 +52,7 @@ pub(crate) struct Server {
 }
 
 pub(crate) async fn try_start(data_dir: &Path, directory: Vec<String>) -> anyhow::Result<(FileServer, String)> {
-    // No scrubber, so that damage is met by nobody but the test.
+    // No scrubber, so that only the test encounters damage.
     let scrub = Scrubbing { interval: Duration::ZERO, ..Scrubbing::default() };
     try_start_scrubbing(data_dir, directory, scrub).await
 }
@@ -104,7 +105,7 @@ pub(crate) fn expect_the_same_of_packs(module: &str, but: &[&str]) {
 }
 
 impl Server {
-    /// Starts one and waits until it is admitted and its directory was heard once.
+    /// Starts a server and waits until the directory has admitted it.
     pub(crate) async fn start(data_dir: &Path, directory: Vec<String>) -> Self {
         let (server, url) = try_start(data_dir, directory).await.expect("starts");
         Self::admitted(data_dir, server, url).await
@@ -138,20 +139,20 @@ impl Server {
     }
 }
 
-/// Of the server whose data directory it is.
+/// The UUID of the server that owns `data_dir`.
 pub(crate) fn uuid(data_dir: &Path) -> ServerUuid {
     let kept = std::fs::read(data_dir.join("server.json")).expect("it has an identity");
     let kept: serde_json::Value = serde_json::from_slice(&kept).expect("JSON");
     ServerUuid::parse(kept["uuid"].as_str().expect("a UUID")).expect("hexadecimal")
 }
 
-/// A client of a server, and no other, that calls as this member.
+/// A client that authenticates as `identity` and accepts only the server `to`.
 pub(crate) fn as_member(identity: Identity, to: &ServerAddress) -> reqwest::Client {
     let members = Members::new(ringmaster_harness::tls::credentials(&secret(), identity), |client| client);
     members.member(Identity::FileServer(to.uuid)).expect("a client")
 }
 
-/// As a directory node.
+/// A client that authenticates as a directory node.
 pub(crate) fn as_node(to: &ServerAddress) -> reqwest::Client {
     as_member(Identity::Directory(NodeId(1)), to)
 }
@@ -165,8 +166,8 @@ pub(crate) fn temporary_files(data_dir: &Path) -> usize {
     std::fs::read_dir(data_dir.join("tmp")).expect("the directory is there").count()
 }
 
-/// A temporary directory. A server that is dropped, and not stopped, writes where it was into it at that moment, and would
-/// leave it behind.
+/// A temporary directory whose removal is retried. A server that is dropped without a shutdown saves its position at
+/// that moment, which can make the removal fail.
 pub(crate) struct TempDir(tempfile::TempDir);
 
 impl TempDir {
@@ -251,7 +252,7 @@ pub(crate) async fn put(
     blobs.put(to, new_copy(blob_id, CopyId(1), Some(bytes.len() as u64)), body(bytes)).await
 }
 
-/// What came, and why no more came where that is so.
+/// The received bytes, and the error that ended the body, if any.
 pub(crate) async fn drain(mut body: Body) -> (Vec<u8>, Option<BlobError>) {
     let mut bytes = Vec::new();
     while let Some(piece) = body.next().await {
@@ -273,7 +274,6 @@ pub(crate) async fn get(
     error.map_or(Ok(bytes), Err)
 }
 
-/// Waits until it holds.
 pub(crate) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + DEADLINE;
     while !holds() {
@@ -294,14 +294,14 @@ pub(crate) fn capability(at: &ServerAddress, method: Method, blob_id: Option<Blo
     capability.mint()
 }
 
-/// The reports of one blob alone: of damage.
+/// The reports that cover only this blob, which are damage reports.
 pub(crate) fn damage_reports(directory: &Directory, blob_id: BlobId) -> Vec<InventoryReport> {
     let is_it =
         |report: &&InventoryReport| report.through == Some(blob_id) && report.after == InventoryReport::before(blob_id);
     directory.with_ledger(|ledger| ledger.reports.iter().filter(is_it).cloned().collect())
 }
 
-/// What a server tells those who watch it.
+/// Fetches `path` from a server's monitoring listener.
 pub(crate) async fn told(at: SocketAddr, path: &str) -> String {
     let asked = async {
         ringmaster_trust::http()
@@ -316,7 +316,7 @@ pub(crate) async fn told(at: SocketAddr, path: &str) -> String {
     tokio::time::timeout(DEADLINE, asked).await.expect("in time").expect("an answer")
 }
 
-/// A number that a server tells Prometheus.
+/// The value of one of a server's Prometheus metrics.
 pub(crate) async fn metric(at: SocketAddr, name: &str) -> u64 {
     let text = told(at, "/metrics").await;
     let line = text.lines().find_map(|line| line.strip_prefix(&format!("ringmaster_fileserver_{name} ")));

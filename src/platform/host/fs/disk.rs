@@ -52,7 +52,7 @@ pub trait Disk: Send + Sync {
     fn read_cached_at(&self, path: &Path, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 }
 
-/// An open file or directory of a [`Disk`]. Dropping it releases its lock.
+/// An open file or directory of a [`HostDisk`]. Dropping it releases its lock.
 pub trait OpenFile: Send + Sync {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
@@ -100,7 +100,7 @@ pub enum Lock {
 /// The size and state of a file system.
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
-    /// In bytes.
+    /// The size in bytes.
     pub total: u64,
     /// The bytes that an unprivileged user can still write.
     pub free: u64,

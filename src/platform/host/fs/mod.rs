@@ -1,8 +1,8 @@
 //! The files of a server: the subset of [`std::fs`] that servers use, with the same names, signatures and errors.
 //!
-//! Each function makes the same system calls as its namesake, except in a simulated process, where it uses that process's
-//! [`Disk`]. The methods of the Unix extension traits are inherent, and the methods of [`Path`] that reach the disk are
-//! functions. Programs that never run in the simulator use [`std::fs`] and [`local`](crate::local).
+//! Each function makes the same system calls as its namesake, except in a simulated process, where it uses that
+//! process's [`HostDisk`]. The methods of the Unix extension traits are inherent, and the methods of [`Path`] that
+//! reach the disk are functions. Programs that never run in the simulator use [`std::fs`] and [`local`](crate::local).
 
 mod disk;
 mod file;

@@ -52,7 +52,7 @@ pub fn make_folders(path: &Path, mode: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// As [`local::close_folder`].
+/// As [`local::make_folder_private`].
 pub fn close_folder(path: &Path) -> io::Result<()> {
     if simulated()?.is_some() { super::metadata(path).map(drop) } else { local::close_folder(path) }
 }

@@ -28,7 +28,7 @@ use ringmaster_trust::{CertificateAuthority, Credentials, Identity};
 struct Backup {
     digest: Sha256,
     taken_at: u64,
-    /// Each with its row and its bytes.
+    /// Each content with its row and its bytes.
     contents: Vec<(ContentId, Vec<u8>, Vec<u8>)>,
     rows: Vec<Row>,
     done: Done,

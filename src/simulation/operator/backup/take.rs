@@ -24,7 +24,8 @@ pub(super) struct Options {
     hold: Duration,
     parallel: usize,
     prune: Option<usize>,
-    /// Between the index and the blobs. It stands for the hours that a large backup takes, in which files are deleted.
+    /// The pause between fetching the index and the blobs. It stands for the hours that a large backup takes, in which
+    /// files are deleted.
     delay: Duration,
 }
 

@@ -25,7 +25,7 @@ const BUCKET: &str = "/site";
 const PAGE: &str = "/site/page";
 const UPLOAD: &str = "/site/upload";
 const GUEST: Key = Key("guest");
-/// As the REST API names them.
+/// The bucket settings, as the REST API names them.
 const SETTINGS: [&str; 8] =
     ["policy", "acl", "cors", "tags", "ownership", "public_access_block", "versioning", "published"];
 

@@ -19,11 +19,12 @@ use ringmaster_history::operation::Content;
 use ringmaster_protocol::api::Stat;
 use ringmaster_protocol::versions::Versions;
 
-/// Its rules make everything due within a second, and object lock protects every version for longer than any run.
+/// A bucket whose rules make everything due within a second, while object lock protects every version for longer than
+/// any run.
 const LOCKED: &str = "/locked";
-/// Its rules make nothing due within a run, unless a jump of the clock counts as age.
+/// A bucket whose rules make nothing due within a run, unless a jump of the clock counts as age.
 const KEPT: &str = "/kept";
-/// Its rules remove all non-current versions but the newest [`SPARED`].
+/// A bucket whose rules remove all non-current versions but the newest [`SPARED`].
 const TRIMMED: &str = "/trimmed";
 const SPARED: u64 = 2;
 /// An hour, in simulated lifecycle days.

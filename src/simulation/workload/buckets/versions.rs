@@ -20,7 +20,7 @@ use ringmaster_history::operation::Content;
 const BUCKET: &str = "/vault";
 const PATHS: [&str; 2] = ["/vault/a", "/vault/folder/b"];
 const MANAGER: Key = Key("manager");
-/// It lacks the manage right.
+/// A key without the manage right.
 const WRITER: Key = Key("writer");
 const GOVERNANCE: Mode = Some("GOVERNANCE");
 const COMPLIANCE: Mode = Some("COMPLIANCE");
@@ -248,7 +248,7 @@ impl Version {
         expect(actor, fits, check, &request, &reply, self);
     }
 
-    /// Reads as the owner, or anonymously. Returns whether a node has answered.
+    /// Reads as the owner, or anonymously. Returns whether a node has responded.
     async fn read(&self, actor: &mut Actor, key: Option<Key>) -> bool {
         let request = self.request(Method::GET, "");
         let reply = send(actor, key, &request).await;
@@ -283,7 +283,7 @@ impl Version {
     }
 }
 
-/// Whether a retain-until date in this mode gives way.
+/// Whether retention in this mode is absent or bypassed.
 fn is_released(mode: Mode, bypass: bool) -> bool {
     mode.is_none() || (bypass && mode == GOVERNANCE)
 }

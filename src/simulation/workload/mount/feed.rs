@@ -53,7 +53,7 @@ impl Consumer {
         Ok(Some(more))
     }
 
-    /// Checks that it has seen each event once and in order. No change may be in flight.
+    /// Checks that the consumer has seen each event once and in order. No change may be in flight.
     pub(super) fn compare(&self, committed: &[Event]) -> anyhow::Result<()> {
         for (at, seen) in self.seen.iter().enumerate() {
             ensure!(committed.get(at) == Some(seen), "event {at} is {seen:?} instead of {:?}", committed.get(at));

@@ -52,7 +52,8 @@ impl Leases {
         self.newest_ended = Some(lease);
     }
 
-    /// Whether a request was refused because its lease had ended. It must be if that is known.
+    /// Whether a request was refused because its lease had ended. It must be refused if the lease is known to have
+    /// ended.
     pub(super) fn is_fenced(&mut self, lease: u64, reply: &Reply) -> anyhow::Result<bool> {
         let is_fenced = matches!(reply, Err(Code::VersionConflict));
         if is_fenced {

@@ -1,7 +1,7 @@
 //! The calls of a mount, in a folder that no other client uses: patches, drafts, names, leases and the change feed.
 //!
-//! Every change is repeated under its idempotency key until its outcome is known, if necessary after the faults. So the model
-//! has exactly one state. It is not judged once a disaster has made the index forget.
+//! Every change is repeated under its idempotency key until its outcome is known, if necessary after the faults. So the
+//! model has exactly one state. It is not checked once a disaster has rolled the index back or removed rows from it.
 //!
 //! | module | responsibility |
 //! |---|---|
@@ -36,7 +36,6 @@ use ringmaster_protocol::api::Stat;
 use ringmaster_protocol::fs::Inode;
 
 const FOLDERS: [&str; 2] = ["/mount", "/mount/folder"];
-/// The most steps of a run.
 const STEPS: u64 = 100;
 const CALLS: &str = "mount calls take effect once";
 const BYTES: &str = "patches are kept";

@@ -28,7 +28,7 @@ impl File {
     }
 }
 
-/// It outlives its file, as an open file outlives its name.
+/// A draft outlives its file, as an open file outlives its name.
 pub(super) struct Draft {
     pub id: u64,
     pub file_id: u64,

@@ -66,7 +66,8 @@ async fn a_change_honours_or_refuses_each_parameter_field_and_header() {
                 YWJj\r\n--x--\r\n";
     assert_eq!(put("/write?path=/g", &[("Content-Type", "multipart/form-data; boundary=x")], form).await, 400);
 
-    // A condition that only the completion has still applies, and a completion reports no other file as the one asked for.
+    // A condition sent only with the completion still applies, and a completion never reports a different file as the
+    // requested one.
     let stored = cluster.put(&cluster.admin, 0, &part, "abc", &[("Content-MD5", MD5)]).await.1;
     let (complete, parts) = (format!("{upload}/complete"), json!([{"part": 1, "sha256": stored["sha256"]}]));
     assert_eq!(post(&complete, json!({"parts": parts}), &[STALE]).await, 412);

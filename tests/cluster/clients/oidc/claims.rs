@@ -44,7 +44,7 @@ async fn unknown_claims_neither_grant_nor_revoke_rights() {
     assert_eq!(account(&cluster, &ann).await, ALL_RIGHTS);
     assert_logged(&cluster, &["WARN", "a claim is unknown", "the token that the client presented"]);
 
-    // UserInfo describes somebody else.
+    // UserInfo describes a different user.
     issuer.set_user_info(Some(json!({"sub": "2", "roles": [], "groups": []})));
     refusal(log_in(&cluster).await, 503);
     assert_logged(&cluster, &["differ in `sub`"]);

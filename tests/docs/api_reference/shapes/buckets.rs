@@ -1,4 +1,4 @@
-//! The shapes of the calls for buckets.
+//! Request and response types for buckets.
 
 use ringmaster_protocol::buckets::{
     BucketInfo, BucketName, BucketNames, BucketSettings, Buckets, DryRun, PublicAccessBlock, PublishedName, Removal,

@@ -1,4 +1,4 @@
-//! What those are told who look after the cluster: of nodes, file servers, the replication job, members and backups.
+//! Response types for operators: nodes, file servers, replication, members and backups.
 
 use ringmaster::protocol::{accounts, admin, api, restore};
 

@@ -1,4 +1,4 @@
-//! The shapes of public links and given shares. The types are non-exhaustive, so the values are read from JSON.
+//! Types for public links and outgoing shares. They are non-exhaustive, so the examples are parsed from JSON.
 
 use ringmaster_protocol::links::{
     GivenShare, GivenShares, LinkInfo, Links, MakeUploadLink, UploadLimits, UploadReceipt,

@@ -1,4 +1,4 @@
-//! Data without a usable copy.
+//! Request and response types for data without a usable copy.
 
 use ringmaster_protocol::lost::{
     LossState, LostExtent, LostExtents, LostFile, LostFiles, LostQuery, Readable, ReadableQuery, WriteOff, WrittenOff,

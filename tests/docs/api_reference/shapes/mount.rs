@@ -1,4 +1,4 @@
-//! The shapes of the change feed and of the calls that a mount uses.
+//! Request and response types for the change feed and mounts.
 
 use ringmaster_protocol::changes::{Change, ChangeType, Changes};
 use ringmaster_protocol::fs;

@@ -12,7 +12,7 @@ const MAX_PRINCIPALS: usize = 500;
 /// A policy whose principals are not yet resolved to ids.
 pub(super) struct Draft {
     policy: BucketPolicy,
-    /// With the index of the statement that names each.
+    /// The principals, each with the index of its statement.
     named: Vec<(usize, Named)>,
 }
 

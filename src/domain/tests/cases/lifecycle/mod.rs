@@ -100,7 +100,7 @@ impl World {
         LifecycleTime { now: ClusterTime(self.cluster.now), wall: WallTime(self.wall), day: LifecycleDay::REAL }
     }
 
-    /// What a leader would propose next, knowing only the replicated state.
+    /// The step that a leader would propose next, knowing only the replicated state.
     fn next_step(&mut self) -> Option<command::ApplyLifecycle> {
         let work = query::lifecycle_work(&self.cluster.store, self.time()).expect("no fault in memory");
         if work.note_clock {

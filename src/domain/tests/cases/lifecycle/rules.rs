@@ -1,4 +1,4 @@
-//! What each action and filter selects, and which rules are refused.
+//! The objects that each action and filter selects, and invalid rules.
 
 use ringmaster_domain::attributes::{NamedText, RetainUntil};
 use ringmaster_domain::command;

@@ -18,7 +18,7 @@ fn preview(
     query::lifecycle_preview(&world.cluster.store, user, &file("/b"), rules, cursor, world.time()).expect("no fault")
 }
 
-/// With one expired object, and the step that would remove it.
+/// A world with one expired object, and the step that would remove it.
 fn scanned() -> (World, command::ApplyLifecycle) {
     let mut world = World::new();
     world.put("a");

@@ -1,4 +1,4 @@
-//! A backup has what is made of pieces as one content, and no upload under way.
+//! A backup stores a multipart file as one content, and omits unfinished uploads.
 
 use ringmaster_domain::BlobId;
 use ringmaster_domain::restored::{self, BackedUp};
@@ -12,7 +12,7 @@ fn a_backup_has_the_whole_and_no_part_by_itself() {
     cluster.put(ID, &[(3, 10), (1, 20)]);
     cluster.put_large(ID, 2, &[64, 64, 1]);
     cluster.complete(ID, &list_of(&[(1, 20), (2, 129), (3, 10)]), 250);
-    // Under way, in the middle of a completion, and dead.
+    // Three uploads: open, partly completed, and dead.
     let (open, half, dead) = (ContentId(ID.0 + 1), ContentId(ID.0 + 2), ContentId(ID.0 + 3));
     cluster.must(begin(open, to("/open")).into());
     cluster.put(open, &[(1, 20), (2, 20)]);
@@ -49,7 +49,7 @@ fn a_backup_has_the_whole_and_no_part_by_itself() {
     assert_eq!(found, wanted, "each is fetched, for the content that it is in");
 }
 
-/// It comes back whole, with a digest: a restore sends it in order.
+/// A restore sends the bytes sequentially, so the result is a single content with a digest.
 #[test]
 fn a_restore_makes_one_content_of_the_pieces() {
     let mut old = Cluster::for_parts();
@@ -70,7 +70,7 @@ fn a_restore_makes_one_content_of_the_pieces() {
     let wrong =
         command::RestoreContent { content: NewContent { size: 49, ..put.content }, content_id: ContentId(3), ..put };
     assert_eq!(new.kind(wrong), RejectionKind::InvalidRequest);
-    // A part comes by itself from nowhere.
+    // A part cannot be restored on its own.
     let pieces = old.store.scan(Table::Contents, &[], None, 10).expect("no fault");
     let part = pieces.into_iter().find(|(_, value)| *value != row).expect("a part").1;
     let NewExtent { blob_id, sha256, receipts, .. } = new.extent(20);

@@ -1,8 +1,8 @@
-//! What one command may read and change, however many parts there are.
+//! The rows that one command reads and changes are bounded, however many parts there are.
 
 use super::*;
 
-/// A tenth of them is left out.
+/// A tenth of the parts are omitted from the final list.
 #[test]
 fn ten_thousand_parts_are_put_together_and_reaped_in_bounded_steps() {
     let mut cluster = Cluster::for_parts();
@@ -40,7 +40,7 @@ fn ten_thousand_parts_are_put_together_and_reaped_in_bounded_steps() {
     cluster.sound();
     assert_eq!((rows(&cluster, Table::Pieces), rows(&cluster, Table::Parts)), (9000, 0));
     assert_eq!(cluster.usage_of(ADA), (size, 1, 0));
-    // A look from any byte reads little.
+    // A lookup at any offset reads few rows.
     let counted = crate::cases::cluster::Counted::new(&cluster.store);
     let found = query::extents(&counted, ID, size - 5, 8).expect("no fault");
     assert!(found.iter().any(|found| found.offset <= size - 5), "{found:?}");
@@ -49,7 +49,7 @@ fn ten_thousand_parts_are_put_together_and_reaped_in_bounded_steps() {
     cluster.assert_nothing_of_parts();
 }
 
-/// All but one is left out.
+/// All parts but one are omitted from the final list.
 #[test]
 fn many_parts_that_are_left_out_go_in_bounded_steps() {
     let mut cluster = Cluster::for_parts();
@@ -74,7 +74,7 @@ fn many_parts_that_are_left_out_go_in_bounded_steps() {
     cluster.cleared();
 }
 
-/// The list of the dead is searched from where it begins, and what becomes dead while others are reaped is found.
+/// The scan of dead contents starts at the first remaining row, and still finds contents that die during the reaping.
 #[test]
 fn reaping_does_not_pass_over_what_it_has_reaped() {
     let mut cluster = Cluster::for_parts();
@@ -90,12 +90,12 @@ fn reaping_does_not_pass_over_what_it_has_reaped() {
     }
     for number in 0..many {
         cluster.delete_for_good(&format!("/{number}"));
-        // Some at the same moment.
+        // Some contents die at the same time.
         cluster.now += (number % 3) as u64;
     }
     let linger = query::policy(&cluster.store).expect("no fault").garbage_linger_ms;
     cluster.now += linger;
-    // All is due at one moment, and large parts die as of it.
+    // Everything is due at the same time, and large parts become dead as of that time.
     let mut most = 0;
     while query::trash_pending(&cluster.store, cluster.time(), Default::default()).expect("no fault") {
         cluster.must(command::Reap { limit: 30, ..Default::default() }.into());
@@ -107,7 +107,7 @@ fn reaping_does_not_pass_over_what_it_has_reaped() {
     assert_eq!(rows(&cluster, Table::Placements), 0);
 }
 
-/// A part without bytes is a file without bytes, where it is alone.
+/// A single empty part makes an empty file.
 #[test]
 fn a_file_may_be_one_empty_part() {
     let mut cluster = Cluster::for_parts();

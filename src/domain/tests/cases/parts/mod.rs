@@ -1,4 +1,4 @@
-//! Uploads in parts, from their beginning to the last byte that is left of them.
+//! Multipart uploads, from creation to the removal of their last data.
 
 mod backup;
 mod bounds;
@@ -19,7 +19,7 @@ const DAY: u64 = 24 * HOUR;
 
 /// Numbers and sizes of parts.
 type Sizes<'a> = &'a [(u32, u64)];
-/// As a client names parts.
+/// Part numbers and digests, as a client lists them.
 type List = Vec<(u32, Sha256)>;
 
 pub(crate) fn begin(id: ContentId, purpose: Purpose) -> command::BeginParts {
@@ -37,7 +37,7 @@ fn end(id: ContentId) -> Command {
     command::EndUpload { user: ADA, upload_id: id }.into()
 }
 
-/// A digest that is another for each number and size.
+/// A digest that differs for each number and size.
 fn digest_of(number: u32, size: u64) -> Sha256 {
     let mut bytes = [0; 32];
     bytes[..4].copy_from_slice(&number.to_be_bytes());
@@ -45,7 +45,7 @@ fn digest_of(number: u32, size: u64) -> Sha256 {
     Sha256(bytes)
 }
 
-/// The state machine is told it, and does not make it.
+/// Any function will do, because the state machine receives this digest and never computes it.
 fn digest_of_list(list: &List) -> Sha256 {
     let mut bytes = [0; 32];
     for (number, digest) in list {
@@ -88,7 +88,7 @@ impl Cluster {
         }
     }
 
-    /// A part of several extents.
+    /// Uploads a part of several extents.
     fn put_large(&mut self, id: ContentId, number: u32, sizes: &[u64]) {
         let own = ContentId((1 << 64) + self.extent(1).blob_id.0);
         let begin = command::BeginUpload { length: None, ..crate::cases::uploads::begin(own, part_of(id, number)) };
@@ -125,7 +125,7 @@ impl Cluster {
         }
     }
 
-    /// The next of the list.
+    /// A command that adds the next `limit` pieces of the list.
     fn pieces_command(&self, id: ContentId, list: &List, most: usize) -> command::AddPieces {
         let mut pieces = self.judge(id, list).expect("the list is right").left;
         pieces.truncate(most);
@@ -137,7 +137,7 @@ impl Cluster {
         command::FinishUpload { user: ADA, upload_id: id, size, sha256: None, losses, purpose: None, attributes: None }
     }
 
-    /// As a node does it, each command twice.
+    /// Completes an upload as a node does, and repeats every command before `FinishUpload`.
     fn complete(&mut self, id: ContentId, list: &List, most: usize) -> Stat {
         let complete = self.complete_command(id, list);
         let size = complete.size;
@@ -157,7 +157,7 @@ impl Cluster {
         }
     }
 
-    /// A leader does not know what became of the first.
+    /// Runs a command twice, like a leader that does not know the outcome of its first attempt.
     fn twice(&mut self, command: Command) -> Outcome {
         let first = self.must(command.clone());
         self.sound();
@@ -179,7 +179,7 @@ impl Cluster {
         query::completed(&self.store, ADA, id, digest_of_list(list)).expect("no fault").map_err(|no| no.kind)
     }
 
-    /// Where the extents of a content begin, and their sizes.
+    /// The offsets and sizes of a content's extents.
     fn layout(&self, id: ContentId) -> Vec<(u64, u64)> {
         let found = query::extents(&self.store, id, 0, 100_000).expect("no fault");
         found.iter().map(|found| (found.offset, found.extent.size)).collect()
@@ -206,7 +206,7 @@ fn parts_in_any_order_become_one_file() {
     cluster.sound();
     cluster.put(ID, &[(1, 33), (4, 9), (9, 11)]);
     assert_eq!(cluster.usage_of(ADA), (100 + 10 + 195 + 33 + 9 + 11, 0, 1), "they count from when they come");
-    // Replaced: what was there goes.
+    // Replacing a part releases its old data.
     let again = cluster.part(ID, 3, 20);
     cluster.twice(again.into());
     cluster.put_large(ID, 5, &[64, 64, 64, 8]);
@@ -228,7 +228,7 @@ fn parts_in_any_order_become_one_file() {
         assert_eq!(cluster.usage_of(ADA), (353, 1, 0));
         let expected = [(0, 33), (33, 20), (53, 64), (117, 64), (181, 64), (245, 8), (253, 100)];
         assert_eq!(cluster.layout(ID), expected);
-        // From each byte, one extent and all.
+        // From every offset, look up a single extent and all remaining extents.
         for from in 0..353 {
             let behind: Vec<_> = expected.iter().filter(|(at, size)| at + size > from).copied().collect();
             for limit in [1, 3, 100] {
@@ -238,7 +238,7 @@ fn parts_in_any_order_become_one_file() {
             }
         }
         assert_eq!(query::extents(&cluster.store, ID, 353, 10).expect("no fault"), []);
-        // The same list hears the same for a day, another one a clear no.
+        // For a day, a retry with the same list gets the same result, and a different list is rejected.
         assert_eq!(told(&cluster.completed(ID, &list).expect("it is ours").expect("it is remembered")), told(&stat));
         let other = list_of(&[(1, 33)]);
         assert_eq!(cluster.completed(ID, &other), Err(RejectionKind::AlreadyExists));
@@ -255,14 +255,14 @@ fn parts_in_any_order_become_one_file() {
     }
 }
 
-/// What an answer that is given again says.
+/// The fields that a replayed result must preserve.
 fn told(stat: &Stat) -> String {
     let content = stat.content.as_ref().expect("a file");
     let (version, size, id, extents) = (content.version, content.size, content.content_id, content.extents);
     format!("{} {} {version} {size} {id} {extents} {:?}", stat.file_id, stat.path, content.sha256)
 }
 
-/// Copies, old versions and what is in the trash name the whole, and keep all of it.
+/// Copies, old versions and trashed files reference the complete content and keep all its pieces.
 #[test]
 fn what_is_made_of_pieces_is_named_like_anything_else() {
     let mut cluster = Cluster::for_parts();
@@ -295,7 +295,7 @@ fn what_is_made_of_pieces_is_named_like_anything_else() {
     cluster.assert_nothing_of_parts();
 }
 
-/// Whoever reads it finds all its extents for as long as garbage lingers, and longer with a pin.
+/// A reader finds all extents of a deleted content while garbage lingers, and longer with a pin.
 #[test]
 fn a_long_read_of_pieces_is_kept_going() {
     let mut cluster = Cluster::for_parts();
@@ -319,7 +319,7 @@ fn a_long_read_of_pieces_is_kept_going() {
     assert_eq!(cluster.run(gone.into()).map_err(|no| no.kind), Err(RejectionKind::NotFound));
 }
 
-/// Given up, left alone, or left in the middle of its completion.
+/// The upload is aborted, abandoned, or abandoned during its completion.
 #[test]
 fn parts_end_with_their_upload() {
     let numbers: Vec<_> = (1..=30).map(|number| (number, 64)).collect();
@@ -368,7 +368,7 @@ impl Cluster {
     }
 }
 
-/// A part's copies are repaired, and those at risk are told by the file that they are in.
+/// The copies of parts are repaired, and a part at risk is reported under its file.
 #[test]
 fn pieces_are_repaired_and_walked_like_any_extent() {
     let mut cluster = Cluster::for_parts();
@@ -388,7 +388,7 @@ fn pieces_are_repaired_and_walked_like_any_extent() {
     let at_risk = query::at_risk(&cluster.store, query::Viewer::Admin).expect("no fault");
     let named: Vec<_> = at_risk.iter().map(|risk| risk.name.as_ref().map(|(_, path)| path.to_string())).collect();
     assert_eq!(named, [Some("/a".to_owned())], "an upload is no file yet");
-    // Nothing is named that was looked at before.
+    // An upload cannot be finished if its copies were checked before the loss.
     let id = ContentId(ID.0 + 1);
     let list = list_of(&[(1, 5)]);
     let complete = cluster.complete_command(id, &list);
@@ -402,7 +402,7 @@ fn pieces_are_repaired_and_walked_like_any_extent() {
     cluster.sound();
 }
 
-/// What is another user's is not there.
+/// Another user's upload is reported as not found.
 #[test]
 fn parts_are_their_users() {
     let mut cluster = Cluster::for_parts();

@@ -1,4 +1,4 @@
-//! What is refused, and with which words.
+//! Rejections of multipart commands, and their messages.
 
 use super::*;
 
@@ -25,7 +25,7 @@ fn lists_that_cannot_be_completed() {
     refused(&cluster, &list_of(&[(1, least), (3, 0)]), "part 3 is empty");
     let many: List = (1..=10_001).map(|number| (number, digest_of(number, 1))).collect();
     refused(&cluster, &many, "more than 10000");
-    // The last may be small.
+    // The last part may be small.
     for list in [&[(1, least), (2, least - 1)][..], &[(1, least), (4, least), (10_000, 1)], &[(10_000, 1)], &[(3, 0)]] {
         assert!(cluster.judge(ID, &list_of(list)).is_ok(), "{list:?}");
     }
@@ -50,13 +50,13 @@ fn parts_that_are_not_taken() {
     }
     let unknown = cluster.part(ContentId(3), 1, 5);
     assert_eq!(cluster.kind(unknown), RejectionKind::NotFound);
-    // A blob that is named already.
+    // A blob that is already referenced.
     cluster.put(ID, &[(1, 5)]);
     let part = cluster.part(ID, 2, 5);
     cluster.must(part.clone().into());
     let twice = command::PutPart { number: 3, ..part };
     assert_eq!(cluster.kind(twice), RejectionKind::StaleReceipt);
-    // An upload in order takes no parts, and one in parts no extents.
+    // A sequential upload accepts no parts, and a multipart upload no extents.
     let stream = ContentId(0xbb);
     cluster.must(crate::cases::uploads::begin(stream, to("/b")).into());
     let part = cluster.part(stream, 1, 5);
@@ -94,7 +94,7 @@ fn a_completion_goes_on_with_the_list_that_it_began_with() {
     let judged_for = cluster.complete_command(ID, &other);
     let early = cluster.pieces_command(ID, &list, 250);
     assert_eq!(cluster.kind(early), RejectionKind::ChangeUnderWay, "it was not begun");
-    // A part comes between the judgement and the mark.
+    // A part arrives between the validation and `CompleteParts`.
     cluster.put(ID, &[(2, 6)]);
     assert_eq!(cluster.kind(complete), RejectionKind::StaleState);
     let complete = cluster.complete_command(ID, &list);
@@ -116,15 +116,15 @@ fn a_completion_goes_on_with_the_list_that_it_began_with() {
     assert_eq!(cluster.kind(others), RejectionKind::ChangeUnderWay);
     let finish = cluster.finish_parts_command(ID, 5);
     assert_eq!(cluster.kind(finish), RejectionKind::VersionConflict, "half of it");
-    // A part that was on its way when the completion began ends by itself.
+    // A part that was in flight when the completion began expires.
     let stat = cluster.complete(ID, &list, 250);
     assert_eq!(stat.content.map(|content| content.size), Some(11));
     cluster.sound();
     cluster.cleared();
 }
 
-/// A leader's end may hide that a part was taken, and its repeat may come when the upload has gone on. Its sender must not take
-/// for unnamed what a piece names.
+/// A leader's failure may hide that a part was accepted, and the retry may arrive after the upload has advanced. The
+/// sender must not treat a blob as unreferenced while a piece references it.
 #[test]
 fn a_repeat_that_comes_late_finds_its_part_named() {
     let mut cluster = Cluster::for_parts();
@@ -151,7 +151,7 @@ fn a_repeat_that_comes_late_finds_its_part_named() {
     assert!(!named(&cluster));
 }
 
-/// A part in several extents that is on its way when the upload is completed or ends.
+/// A multi-extent part is in flight when the upload is completed or aborted.
 #[test]
 fn a_large_part_that_comes_too_late_is_refused() {
     for completed in [true, false] {
@@ -168,7 +168,7 @@ fn a_large_part_that_comes_too_late_is_refused() {
         }
         let finish = cluster.finish_part(own, 2, 128);
         assert_eq!(cluster.kind(finish), RejectionKind::NotFound);
-        // It becomes no file instead.
+        // The part cannot be finished as a file instead.
         let file = command::FinishUpload { purpose: Some(to("/b")), ..cluster.finish_part(own, 2, 128) };
         assert_eq!(cluster.kind(file), RejectionKind::InvalidRequest);
         cluster.must(end(own));
@@ -178,7 +178,7 @@ fn a_large_part_that_comes_too_late_is_refused() {
     }
 }
 
-/// The name is taken when the parts are put together: it becomes another file.
+/// The target path is taken at completion, so the upload is completed under another path.
 #[test]
 fn what_is_refused_its_name_may_have_another() {
     let mut cluster = Cluster::for_parts();

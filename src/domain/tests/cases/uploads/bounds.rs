@@ -1,4 +1,4 @@
-//! No command does more than a bounded part of what is large.
+//! Each command does bounded work, however large the content is.
 
 use ringmaster_domain::terms::Policy;
 use ringmaster_domain::{ClusterTime, ContentId, Outcome, Table, command, query};
@@ -13,7 +13,7 @@ fn reap(cluster: &mut Cluster, limit: u32) -> (u32, bool) {
     }
 }
 
-/// Many contents that each have many extents: their rows are counted, not their number.
+/// With many multi-extent contents, the limit applies to rows, not to contents.
 #[test]
 fn what_is_dead_goes_in_bounded_steps() {
     let mut cluster = Cluster::new();
@@ -44,7 +44,6 @@ fn what_is_dead_goes_in_bounded_steps() {
     assert_eq!((rows(&cluster, Table::Contents), rows(&cluster, Table::Garbage)), (0, 32 * 50 * 2));
 }
 
-/// However small the steps are, they come to an end.
 #[test]
 fn the_smallest_steps_get_somewhere() {
     let mut cluster = Cluster::new();
@@ -69,7 +68,7 @@ fn the_smallest_steps_get_somewhere() {
     }
 }
 
-/// Whatever the number of extents, names are names.
+/// The cost of adding or removing a reference does not depend on the number of extents.
 #[test]
 fn a_large_file_is_named_copied_and_deleted_like_a_small_one() {
     let mut cluster = Cluster::new();

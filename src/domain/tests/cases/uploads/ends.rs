@@ -1,4 +1,4 @@
-//! How uploads come to their end without becoming anything.
+//! Uploads that expire or are aborted.
 
 use ringmaster_domain::{ClusterTime, ContentId, Outcome, RejectionKind, Table, command, query};
 
@@ -7,7 +7,7 @@ use crate::cases::cluster::{ADA, BOB, Cluster};
 
 const GONE: Outcome = Outcome::Progress { rows: 1, more: false };
 
-/// The bytes of a dead content have lingered when it is reaped: nobody reads further in it.
+/// A dead content is reaped only after the linger period, when no reader remains, so its copies can be erased at once.
 fn reaped(cluster: &mut Cluster, copies: usize) {
     let linger = query::policy(&cluster.store).expect("no fault").garbage_linger_ms;
     assert_eq!((rows(cluster, Table::Dead), rows(cluster, Table::Garbage)), (1, 0));
@@ -49,7 +49,7 @@ fn an_upload_ends_when_nothing_has_come_for_long() {
     cluster.cleared();
 }
 
-/// Whatever is added.
+/// Adding data does not extend the maximum lifetime.
 #[test]
 fn an_upload_ends_after_a_week() {
     let mut cluster = Cluster::new();
@@ -65,7 +65,7 @@ fn an_upload_ends_after_a_week() {
     }
     assert_eq!((added, cluster.now), (9, 5 * DAY + 180 * HOUR));
     cluster.cleared();
-    // What is added a moment before the end has its moment.
+    // Data that is added just before the deadline gets only the remaining time.
     cluster.must(command::BeginUpload { idle_ms: DAY, ..begin(ID, to("/a")) }.into());
     let until = cluster.now + 7 * DAY;
     while cluster.now + 20 * HOUR < until {
@@ -80,7 +80,7 @@ fn an_upload_ends_after_a_week() {
     cluster.cleared();
 }
 
-/// Which of the two comes first in the log decides.
+/// The order in the log decides.
 #[test]
 fn an_upload_is_finished_or_ends_and_never_both() {
     for ended_first in [false, true] {
@@ -129,7 +129,7 @@ fn an_upload_that_is_given_up_goes_with_all_that_came() {
         cluster.upkeep();
         cluster.now -= MINUTE;
         reaped(&mut cluster, 2 * sizes.len());
-        // An id that nothing is left of may come again.
+        // An id can be reused once all its rows are gone.
         cluster.must(begin(ID, to("/a")).into());
         cluster.cleared();
     }
@@ -156,7 +156,7 @@ fn a_user_has_a_thousand_uploads_and_no_more() {
     assert_eq!(cluster.kind(begin(ContentId(6002), to("/c"))), RejectionKind::TooManyRequests);
     assert_eq!(cluster.usage_of(ADA), (10 * 192, 1, 1000));
     cluster.sound();
-    // All end at once, in bounded steps.
+    // All uploads expire at the same time, and are removed in bounded steps.
     cluster.now += HOUR;
     let mut steps = 0;
     while query::due(&cluster.store, cluster.time()).expect("no fault") {

@@ -1,4 +1,4 @@
-//! Copies of extents are mended, moved and levelled out like any, whatever has become of their content.
+//! Extents are repaired, moved and rebalanced in every state of their content.
 
 use std::collections::BTreeSet;
 
@@ -25,12 +25,12 @@ fn receipt(cluster: &Cluster, server: u64, copy: u128) -> Receipt {
     }
 }
 
-/// What the leader's job finds to do, done by file servers that never fail, until it finds nothing more.
+/// Executes the planner's tasks until none is left. File servers never fail.
 fn mended(cluster: &mut Cluster) {
     settle(cluster, LevelBy::Files);
 }
 
-/// The same with a given `placement.by`.
+/// Like `repair_all`, with a given `placement.by`.
 pub(crate) fn settle(cluster: &mut Cluster, level_by: LevelBy) {
     for _ in 0..100 {
         let mut round = RoundPosition::default();
@@ -86,7 +86,7 @@ fn carry_out(cluster: &mut Cluster, task: Task) -> usize {
         let verified = found.verify.iter().map(|(server, copy)| receipt(cluster, server.0, copy.0));
         let mut made: Vec<_> = verified.collect();
         for server in found.targets.iter().take(found.still_missing(&scene, &made)) {
-            // An id of its own.
+            // Take a fresh copy id.
             let copy = cluster.content().blob_id.0;
             made.push(receipt(cluster, server.0, copy));
         }
@@ -106,7 +106,7 @@ fn down(server: u64) -> Command {
     command::ServerDown { server_id: ServerId(server), epoch: Epoch(1), incarnation: None }.into()
 }
 
-/// On which servers each extent's copies count.
+/// For each extent, the servers that hold a valid copy.
 fn counted(cluster: &Cluster, id: ContentId) -> Vec<Vec<u64>> {
     let found = query::extents(&cluster.store, id, 0, 1000).expect("no fault");
     let ids = |counted: Vec<ServerId>| {
@@ -131,13 +131,13 @@ fn a_dead_server_costs_open_and_sealed_contents_a_repair_each() {
     for id in [ID, ContentId(1)] {
         assert!(counted(&cluster, id).iter().all(|servers| *servers == [1, 3]), "{:?}", counted(&cluster, id));
     }
-    // What comes now goes where servers are, and the whole is finished on what there is.
+    // New extents go to the remaining servers, and the upload finishes with the current copies.
     cluster.now += HOUR / 2;
     let mut more = cluster.more(ID, &[64]);
     more.extents[0].receipts = vec![receipt(&cluster, 3, 7), receipt(&cluster, 1, 7)];
     cluster.must(more.into());
     let seen = cluster.losses();
-    // Both servers of the first extents die before it is finished: that is not what the node has seen.
+    // Both original servers of the first extents fail before the upload finishes, so the node's check is stale.
     cluster.must(down(1));
     cluster.must(down(3));
     let stale = command::FinishUpload { losses: seen, ..finish(ID, 192) };
@@ -179,7 +179,7 @@ fn a_drain_takes_the_extents_of_open_contents_along() {
     cluster.cleared();
 }
 
-/// Damage is owed a repair, of open contents too; and nothing is owed to the dead when they are reaped.
+/// Damage queues a repair, also for open contents. Reaping a dead content removes its pending repairs.
 #[test]
 fn damage_is_mended_and_what_is_owed_goes_with_its_content() {
     let mut cluster = Cluster::new();
@@ -205,14 +205,14 @@ fn damage_is_mended_and_what_is_owed_goes_with_its_content() {
     cluster.must(end(ID));
     cluster.sound();
     mended(&mut cluster);
-    // A report of what is dead is taken, and goes with it.
+    // A report about a dead content is accepted, and is removed with the content.
     let copies = copies.into_iter().map(|copy| CopyAt { server_id: ServerId(2), ..copy }).collect();
     cluster.must(command::Report { copies }.into());
     cluster.sound();
     cluster.cleared();
 }
 
-/// What was planned while it was open takes effect on what it has become, and not on what is dead.
+/// A repair that was planned for an open content still applies once it is sealed, but not once it is dead.
 #[test]
 fn a_repair_meets_the_end_of_an_upload() {
     for sizes in [&[64_u64][..], &[64, 64]] {
@@ -246,7 +246,7 @@ fn a_repair_meets_the_end_of_an_upload() {
     }
 }
 
-/// No node gives two blobs one id. If one did, the second would not take the first one's place on any server.
+/// Nodes never reuse a blob id. Even if they did, the second blob would not replace the first on any server.
 #[test]
 fn a_server_has_one_place_for_a_blob() {
     let mut cluster = Cluster::new();
@@ -276,7 +276,7 @@ fn a_server_has_one_place_for_a_blob() {
     cluster.cleared();
 }
 
-/// A policy of more copies, or fewer, comes to all extents.
+/// Raising or lowering `copies` affects all extents.
 #[test]
 fn a_walk_comes_past_every_extent() {
     let mut cluster = Cluster::new();
@@ -305,7 +305,7 @@ fn a_walk_comes_past_every_extent() {
             }
         }
     }
-    // Every one is walked past once, in order.
+    // Each extent is visited once, in order.
     let (mut found, mut after): (Vec<ExtentAt>, _) = (Vec::new(), None);
     while let Some(at) = next(&cluster, after) {
         found.push(at);
@@ -317,7 +317,7 @@ fn a_walk_comes_past_every_extent() {
     cluster.cleared();
 }
 
-/// The extent behind `after`, by the rows.
+/// The extent that follows `after`, found by a full scan.
 fn next(cluster: &Cluster, after: Option<ExtentAt>) -> Option<ExtentAt> {
     let all = cluster.store.scan(Table::Contents, &[], None, usize::MAX).expect("no fault");
     let ids = all.iter().map(|(key, _)| ContentId(u128::from_be_bytes(key[..].try_into().expect("an id"))));

@@ -1,4 +1,4 @@
-//! Uploads in several extents, from their beginning to the last byte that is left of them.
+//! Multi-extent uploads, from creation to the removal of their last data.
 
 mod bounds;
 mod ends;
@@ -24,7 +24,7 @@ const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 
-/// The state of a hash has no meaning here, but it must be another after other bytes.
+/// A dummy hash state, which only has to differ for each byte count.
 fn hash(bytes: u64) -> Vec<u8> {
     [vec![7; 97], bytes.to_be_bytes().to_vec()].concat()
 }
@@ -67,7 +67,7 @@ pub(crate) fn rows(cluster: &Cluster, table: Table) -> usize {
 }
 
 impl Cluster {
-    /// An extent on the first two servers that take files.
+    /// An extent on the first two eligible servers.
     pub(crate) fn extent(&mut self, size: u64) -> NewExtent {
         let NewContent { blob_id, sha256, mut receipts, .. } = self.content();
         let ring = query::ring(&self.store).expect("no fault");
@@ -79,7 +79,7 @@ impl Cluster {
         NewExtent { blob_id, size, sha256, receipts }
     }
 
-    /// What comes next to an upload of ada's.
+    /// A command that appends extents of these sizes to Ada's upload.
     pub(crate) fn more(&mut self, id: ContentId, sizes: &[u64]) -> command::AddExtents {
         let known = self.upload(id).expect("it is under way");
         let extents: Vec<_> = sizes.iter().map(|size| self.extent(*size)).collect();
@@ -112,7 +112,7 @@ impl Cluster {
         query::losses(&self.store).expect("no fault")
     }
 
-    /// Finishes what has come so far.
+    /// Finishes the upload at its current size.
     pub(crate) fn finish(&mut self, id: ContentId) -> Result<Stat, RejectionKind> {
         let size = self.upload(id).map_err(|no| no.kind)?.size;
         let command = command::FinishUpload { losses: self.losses(), ..finish(id, size) };
@@ -123,7 +123,7 @@ impl Cluster {
         }
     }
 
-    /// A file of ada's in extents of these sizes.
+    /// Uploads a file as Ada, in extents of these sizes.
     pub(crate) fn large(&mut self, id: ContentId, path: &str, sizes: &[u64]) -> Stat {
         self.must(begin(id, to(path)).into());
         self.add(id, sizes);
@@ -137,7 +137,7 @@ impl Cluster {
         kind
     }
 
-    /// A command that must change nothing more, and say the same again.
+    /// Asserts that retrying a command returns `first` and changes nothing.
     fn again(&mut self, command: impl Into<Command>, first: &Outcome) {
         let before = self.store.clone();
         assert_eq!(self.must(command.into()), *first);
@@ -165,7 +165,7 @@ impl Cluster {
         self.must(delete.into());
     }
 
-    /// What is due now, in bounded steps.
+    /// Runs all due `Expire` and `Reap` work, and asserts that each step is bounded.
     pub(crate) fn upkeep(&mut self) {
         while query::due(&self.store, self.time()).expect("no fault") {
             self.must(command::Expire { limit: 500 }.into());
@@ -178,7 +178,7 @@ impl Cluster {
         self.sound();
     }
 
-    /// Removes everything, and lets time pass: nothing is left, and the copies can be erased at once.
+    /// Deletes everything, lets time pass, and asserts that no content-related rows remain.
     pub(crate) fn cleared(&mut self) {
         for user in [ADA, BOB] {
             let root = FileRef::Path(PathRef { owner: None, path: Default::default() });
@@ -248,7 +248,7 @@ fn operation(id: &str) -> Option<Operation> {
     })
 }
 
-/// Each command is repeated, as by a leader who does not know what became of the first.
+/// Each command is repeated, as by a leader that does not know the outcome of its first attempt.
 #[test]
 fn an_upload_becomes_a_file_of_as_many_extents_as_came() {
     for count in [1, 2, 300] {
@@ -291,13 +291,13 @@ fn an_upload_becomes_a_file_of_as_many_extents_as_came() {
         let digest = if count == 1 { Sha256([1; 32]) } else { Sha256([9; 32]) };
         assert_eq!(content.sha256, Some(digest), "one extent's is the whole's");
         assert_eq!(content.replicas.len(), 2);
-        // One extent needs no row of its own.
+        // A single extent needs no row of its own.
         let extents = if count == 1 { 0 } else { count as usize };
         assert_eq!((rows(&cluster, Table::Extents), rows(&cluster, Table::Contents)), (extents, 1));
         assert_eq!(rows(&cluster, Table::Placements), 2 * count as usize);
         assert_eq!(cluster.usage_of(ADA), (size, 1, 0));
 
-        // It has come to its end.
+        // The upload is finished.
         assert_eq!(cluster.kind(begin(ID, to("/other"))), RejectionKind::AlreadyExists);
         assert_eq!(cluster.kind(finish), RejectionKind::NotFound);
         cluster.again(end(ID), &Outcome::Progress { rows: 0, more: false });
@@ -337,7 +337,7 @@ fn a_file_without_bytes_has_one_extent_without_bytes() {
     cluster.cleared();
 }
 
-/// What is too little for an extent is kept until more comes.
+/// A remainder that is too short for an extent is stored until more data arrives.
 #[test]
 fn a_tail_is_kept_and_taken_in() {
     let mut cluster = Cluster::new();
@@ -354,7 +354,7 @@ fn a_tail_is_kept_and_taken_in() {
     assert_eq!(cluster.usage_of(ADA), (0, 0, 1), "a few bytes in a row do not count");
     assert_eq!(cluster.kind(finish(ID, 0)), RejectionKind::VersionConflict);
     assert_eq!(cluster.kind(finish(ID, 5)), RejectionKind::VersionConflict);
-    // It grows, and is never left out.
+    // The tail can grow, but cannot be skipped.
     let more = tail(&mut cluster, 4);
     assert_eq!(cluster.kind(more), RejectionKind::InvalidRequest, "five bytes have come");
     let more = tail(&mut cluster, 0);

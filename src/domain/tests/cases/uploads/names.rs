@@ -1,4 +1,4 @@
-//! Contents of many extents under several names: copies, versions, the trash.
+//! Multi-extent contents with several references: copies, versions and the trash.
 
 use ringmaster_domain::terms::{Policy, Purpose};
 use ringmaster_domain::{ContentId, FileId, Outcome, Table, Version, command, query};
@@ -19,7 +19,7 @@ fn trashed(cluster: &Cluster) -> Vec<FileId> {
     page.entries.into_iter().map(|entry| entry.file_id).collect()
 }
 
-/// A content is there as long as something names it, and no extent is moved for a name.
+/// A content exists as long as it is referenced, and adding a reference moves no extent.
 #[test]
 fn a_content_of_many_extents_outlives_all_names_but_the_last() {
     let mut cluster = versioned();
@@ -27,7 +27,7 @@ fn a_content_of_many_extents_outlives_all_names_but_the_last() {
     let placements = rows(&cluster, Table::Placements);
     cluster.must(command::CopyFile::new(ADA, file("/a"), at("/b")).into());
     cluster.sound();
-    // An update keeps the old version, which comes back.
+    // An update keeps the old version, which is then restored.
     update(&mut cluster, ContentId(0xc1), "/a", &[64, 1]);
     assert_eq!(cluster.usage_of(ADA), (133 * 2 + 65, 2, 0));
     let back = |version| command::RestoreVersion {
@@ -65,7 +65,7 @@ fn a_content_of_many_extents_outlives_all_names_but_the_last() {
     cluster.cleared();
 }
 
-/// In one command and by their time.
+/// Versions are pruned by an update or by expiry.
 #[test]
 fn old_versions_of_many_extents_go_with_their_time_or_number() {
     let mut cluster = Cluster::new();
@@ -87,7 +87,7 @@ fn old_versions_of_many_extents_go_with_their_time_or_number() {
     cluster.must(command::SetPolicy(Policy { versions_keep: 0, ..Policy::default() }).into());
     update(&mut cluster, ContentId(9), "/a", &[64, 64, 64]);
     assert_eq!((rows(&cluster, Table::Dead), cluster.usage_of(ADA)), (1, (192, 1, 0)));
-    // And one of a single extent, whose copies linger themselves.
+    // For a single-extent content, the copies linger instead of the content.
     update(&mut cluster, ContentId(10), "/a", &[7]);
     assert_eq!(rows(&cluster, Table::Dead), 2);
     update(&mut cluster, ContentId(11), "/a", &[64, 7]);
@@ -114,7 +114,7 @@ fn a_tree_with_large_files_goes_in_bounded_steps() {
     cluster.cleared();
 }
 
-/// What was sent in one extent is as what came in one request.
+/// A single-extent upload is stored like a file that was written in one request.
 #[test]
 fn an_upload_of_one_extent_dies_like_a_small_file() {
     let mut cluster = Cluster::new();

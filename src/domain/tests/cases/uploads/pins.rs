@@ -1,4 +1,4 @@
-//! What keeps a content for those who read it.
+//! Pins, which keep a content for its readers.
 
 use ringmaster_domain::{ClusterTime, ContentId, RejectionKind, Table, UserId, command, query};
 
@@ -20,7 +20,7 @@ fn a_pin_keeps_what_nothing_names_and_its_end_frees_it() {
     cluster.upkeep();
     assert_eq!((rows(&cluster, Table::Dead), rows(&cluster, Table::Garbage)), (1, 0));
     assert_eq!(query::extents(&cluster.store, ID, 64, 9).expect("no fault").len(), 1);
-    // Renewed, and by another reader; a shorter one shortens nothing.
+    // The pin is renewed, also by another reader. A shorter lifetime never shortens it.
     cluster.must(pin(BOB, ID, 20 * MINUTE).into());
     cluster.must(pin(ADA, ID, MINUTE).into());
     let before = cluster.store.clone();
@@ -37,7 +37,7 @@ fn a_pin_keeps_what_nothing_names_and_its_end_frees_it() {
     cluster.cleared();
 }
 
-/// The row counts until an `Expire` has ended it, whatever the clock says.
+/// A pin is in force until `Expire` removes its row, regardless of the clock.
 #[test]
 fn the_reaper_waits_for_the_end_of_a_pin() {
     let mut cluster = Cluster::new();
@@ -70,7 +70,7 @@ fn only_what_is_read_piece_by_piece_is_pinned() {
     for ttl_ms in [0, 999, HOUR + 1, u64::MAX] {
         assert_eq!(cluster.kind(pin(ADA, ID, ttl_ms)), RejectionKind::InvalidRequest);
     }
-    // One that was given up is dead, and is not revived by a pin; nothing keeps what is half gone.
+    // A pin neither revives an aborted upload nor keeps a partly reaped content.
     cluster.must(end(ID));
     cluster.must(pin(ADA, ID, MINUTE).into());
     cluster.now += HOUR;
@@ -107,7 +107,7 @@ fn pins_are_capped_for_each_user_and_for_all() {
     assert_eq!(rows(&cluster, Table::Pins), 4096);
     assert_eq!(cluster.kind(pin(UserId(17), ContentId(0), HOUR)), RejectionKind::TooManyRequests);
     cluster.sound();
-    // All dead and all pinned: the reaper passes them by in bounded steps, and once each.
+    // All contents are dead and pinned. The reaper skips each of them once, in bounded steps.
     for number in 0..256 {
         cluster.delete_for_good(&format!("/{number}"));
     }

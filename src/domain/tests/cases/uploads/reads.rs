@@ -1,4 +1,4 @@
-//! Which extent has a byte.
+//! Finding the extent that contains an offset.
 
 use proptest::prelude::*;
 use ringmaster_domain::{ContentId, ExtentAt, MemoryStore, ReadStore, Table, command, query};
@@ -6,7 +6,7 @@ use ringmaster_domain::{ContentId, ExtentAt, MemoryStore, ReadStore, Table, comm
 use super::{ID, begin, rows, to};
 use crate::cases::cluster::{ADA, Cluster, Counted, file};
 
-/// All extents of a content by their rows.
+/// The offsets and sizes of all extents of a content.
 fn all(store: &MemoryStore, id: ContentId) -> Vec<(u64, u64)> {
     let (mut found, mut from) = (Vec::new(), 0);
     while let Some(next) = query::extents(store, id, from, 1).expect("no fault").pop() {
@@ -17,14 +17,15 @@ fn all(store: &MemoryStore, id: ContentId) -> Vec<(u64, u64)> {
     found
 }
 
-/// What `extents` says of an offset, against what stands there.
+/// Compares the result of `query::extents` at an offset with the known layout.
 fn assert_found(cluster: &Cluster, known: &[(u64, u64)], offset: u64, limit: usize) {
     let counted = Counted::new(&cluster.store);
     let found = query::extents(&counted, ID, offset, limit).expect("no fault");
     let found: Vec<_> = found.iter().map(|found| (found.offset, found.extent.size)).collect();
     let expected: Vec<_> = known.iter().filter(|(start, size)| start + size > offset).take(limit).copied().collect();
     assert_eq!(found, expected, "at byte {offset}");
-    // A usual extent's size below it there is a beginning, or it is looked for in halves.
+    // The lookup finds an extent's start within one usual extent size before the offset, or falls back to a binary
+    // search.
     assert!(counted.reads.get() <= 210 + 2 * limit, "{} reads at byte {offset}", counted.reads.get());
 }
 
@@ -62,7 +63,7 @@ proptest! {
             prop_assert_eq!(&all(&cluster.store, ID), &known);
             for (place, kind, any) in &offsets {
                 let (start, size) = known[place.index(known.len())];
-                // At borders, beside them, and anywhere.
+                // At extent boundaries, next to them, and at random offsets.
                 let offset = match kind {
                     0 => start,
                     1 => start + size - 1,
@@ -102,7 +103,7 @@ fn of_what_is_gone_or_never_was_nothing_is_found() {
     let place = ExtentAt { content_id: ID, offset: 64 };
     assert!(query::extent(&cluster.store, place).expect("no fault").is_some());
     assert!(query::extent(&cluster.store, ExtentAt { offset: 65, ..place }).expect("no fault").is_none());
-    // While the reaper takes it away, what is left is found and what is gone is not.
+    // During reaping, exactly the remaining extents are found.
     cluster.delete_for_good("/a");
     assert!(query::extent(&cluster.store, place).expect("no fault").is_none(), "jobs leave the dead alone");
     cluster.now += super::HOUR;

@@ -1,4 +1,4 @@
-//! What is refused changes nothing, and what is right can still be done.
+//! A rejected upload command changes nothing, and the upload can still continue.
 
 use ringmaster_domain::terms::{Etag, FileRef, LockProof, NewExtent, NewLock, PathRef, Precondition, Purpose};
 use ringmaster_domain::{
@@ -30,7 +30,7 @@ fn extents_come_where_the_last_one_has_ended() {
         let more = command::AddExtents { had, ..cluster.more(ID, &[64]) };
         assert_eq!(cluster.kind(more), CONFLICT, "{had} bytes behind");
     }
-    // Of another's upload, and of none.
+    // Another user's upload, and an unknown upload.
     let more = command::AddExtents { user: BOB, ..cluster.more(ID, &[64]) };
     assert_eq!(cluster.kind(more), RejectionKind::NotFound);
     let more = command::AddExtents { upload_id: ContentId(0xee), ..cluster.more(ID, &[64]) };
@@ -39,7 +39,7 @@ fn extents_come_where_the_last_one_has_ended() {
     assert_eq!(cluster.kind(command::BeginUpload { user: BOB, ..begin(ID, to("/b")) }), RejectionKind::AlreadyExists);
     let none = Outcome::Progress { rows: 0, more: false };
     cluster.again(command::EndUpload { user: BOB, upload_id: ID }, &none);
-    // An earlier addition again, when others came behind it, is no news of how far it has come.
+    // A retry of an earlier addition, after later ones, must not be taken as the upload's progress.
     let earlier = command::AddExtents { at: 0, extents: vec![extent_at(&cluster, 0)], ..cluster.more(ID, &[]) };
     assert_eq!(cluster.kind(earlier), CONFLICT);
     cluster.finish(ID).expect("it is whole");
@@ -47,7 +47,7 @@ fn extents_come_where_the_last_one_has_ended() {
     cluster.cleared();
 }
 
-/// One that is there, as it may be sent again.
+/// An extent that was already added, as a retry would send it.
 fn extent_at(cluster: &Cluster, position: usize) -> NewExtent {
     let blob_id = blobs(cluster, ID)[position].1;
     let receipt = |server| ringmaster_domain::terms::Receipt {
@@ -59,7 +59,7 @@ fn extent_at(cluster: &Cluster, position: usize) -> NewExtent {
     NewExtent { blob_id, size: 64, sha256: Sha256([1; 32]), receipts: vec![receipt(1), receipt(2)] }
 }
 
-/// A blob is named once, whatever names it.
+/// A blob is referenced by at most one record of any kind.
 #[test]
 fn a_blob_that_is_named_is_not_named_again() {
     let mut cluster = begun();
@@ -76,7 +76,7 @@ fn a_blob_that_is_named_is_not_named_again() {
         RejectionKind::StaleReceipt,
         "an upload's blob becomes no file"
     );
-    // A content's id that an upload has, and an upload's that a content has.
+    // A new content with the id of an upload, and a new upload with the id of a content.
     let mut content = cluster.content();
     content.blob_id = BlobId(ID.0);
     assert_eq!(cluster.kind(command::Write::new(ADA, at("/w"), content)), RejectionKind::StaleReceipt);
@@ -86,13 +86,13 @@ fn a_blob_that_is_named_is_not_named_again() {
     cluster.cleared();
 }
 
-/// Whoever comes second hears where to go on.
+/// The second client's rejection reports the offset at which to resume.
 #[test]
 fn two_clients_may_resume_one_upload() {
     let mut cluster = begun();
     cluster.add(ID, &[64]);
     let (mut one, other) = (cluster.more(ID, &[64]), cluster.more(ID, &[64, 64]));
-    // Both have sent the same bytes, under other blobs.
+    // Both clients have sent the same bytes, in different blobs.
     one.hash.clone_from(&other.hash);
     one.tail = vec![1; 7];
     cluster.must(one.clone().into());
@@ -104,7 +104,7 @@ fn two_clients_may_resume_one_upload() {
     cluster.must(third.into());
     assert_eq!(cluster.kind(second), CONFLICT);
     assert_eq!(cluster.kind(one), CONFLICT, "a late repeat of what was gone on from");
-    // The same tail by both is the same upload.
+    // The same tail from both clients results in the same upload state.
     let tail = command::AddExtents { tail: vec![3; 9], ..cluster.more(ID, &[]) };
     let outcome = cluster.must(tail.clone().into());
     cluster.again(tail.clone(), &outcome);
@@ -227,20 +227,20 @@ fn a_quota_is_looked_at_when_an_upload_begins_grows_and_is_finished() {
     cluster.add(ID, &[128]);
     let more = cluster.more(ID, &[128]);
     assert_eq!(cluster.kind(more), over);
-    // What is being sent leaves less room for others.
+    // An open upload reduces the quota that is left for other writes.
     let mut content = cluster.content();
     content.size = 73;
     assert_eq!(cluster.kind(command::Write::new(ADA, at("/w"), content)), over);
     assert_eq!(cluster.kind(command::BeginUpload { length: Some(73), ..begin(ContentId(1), to("/b")) }), over);
     cluster.must(command::BeginUpload { length: Some(72), ..begin(ContentId(1), to("/b")) }.into());
-    // It does not count twice when it is finished, and not at all when it is given up.
+    // A finished upload is not charged twice, and an aborted upload is not charged at all.
     cluster.finish(ID).expect("there is room");
     assert_eq!(cluster.usage_of(ADA), (128, 1, 1));
     cluster.add(ContentId(1), &[64]);
     assert_eq!(cluster.usage_of(ADA), (192, 1, 1));
     cluster.must(super::end(ContentId(1)));
     assert_eq!(cluster.usage_of(ADA), (128, 1, 0));
-    // A file too many.
+    // The quota of files is exceeded.
     cluster.must(command::SetQuota { user: ADA, max_bytes: None, max_files: Some(1) }.into());
     assert_eq!(cluster.kind(begin(ContentId(2), to("/c"))), over);
     let update = Purpose::Update { file: file("/a"), precondition: None, lock: None };
@@ -252,7 +252,7 @@ fn a_quota_is_looked_at_when_an_upload_begins_grows_and_is_finished() {
     cluster.cleared();
 }
 
-/// Until it is finished an upload is its sender's, and then the owner's.
+/// An upload is charged to its sender until it is finished, and then to the tree's owner.
 #[test]
 fn in_another_tree_both_need_the_room() {
     let over = RejectionKind::QuotaExceeded;
@@ -283,7 +283,7 @@ fn in_another_tree_both_need_the_room() {
     assert_eq!((cluster.usage_of(ADA), cluster.usage_of(BOB)), ((0, 0, 0), (129, 0, 1)));
     let finish = command::FinishUpload { user: BOB, ..finish(ID, 129) };
     assert_eq!(cluster.kind(finish.clone()), over);
-    // Room was made; or it goes elsewhere.
+    // The upload can finish once quota is available, or at another path.
     let mut elsewhere = cluster.store.clone();
     cluster.must(bound(ADA, 129).into());
     cluster.must(finish.clone().into());
@@ -296,7 +296,8 @@ fn in_another_tree_both_need_the_room() {
     cluster.cleared();
 }
 
-/// Where no version is kept, what is there makes room in the owner's tree; the sender's own must hold both.
+/// If no version is kept, the replaced file frees quota in the owner's tree. In the sender's own tree, the quota must
+/// hold both contents.
 #[test]
 fn what_an_upload_replaces_makes_room_for_it() {
     let mut cluster = Cluster::new();
@@ -325,7 +326,7 @@ fn what_an_upload_replaces_makes_room_for_it() {
     cluster.cleared();
 }
 
-/// Only a look since the last loss of copies counts.
+/// The node's check of the copies is valid only if no copy was lost since.
 #[test]
 fn an_upload_is_not_finished_on_what_was_seen_before_copies_were_lost() {
     let stale = RejectionKind::StaleReceipt;
@@ -336,7 +337,7 @@ fn an_upload_is_not_finished_on_what_was_seen_before_copies_were_lost() {
         let blob_id = blobs(cluster, ID)[0].1;
         command::Report { copies: vec![CopyAt { server_id: ServerId(1), blob_id, copy_id }] }
     };
-    // Nothing is lost by what is no copy, by a server that says where it is, or by a full disk.
+    // A report of an unknown copy, a server that registers its address, and a full disk are not losses.
     let none = report(&cluster, ringmaster_domain::CopyId(99_999));
     cluster.must(none.into());
     cluster.server(1);
@@ -366,7 +367,7 @@ fn an_upload_is_not_finished_on_what_was_seen_before_copies_were_lost() {
     cluster.cleared();
 }
 
-/// The bytes stay, and may become something else.
+/// The data is kept, and can be finished with another target.
 #[test]
 fn an_upload_outlives_the_place_that_it_was_for() {
     let mut cluster = begun();
@@ -384,7 +385,7 @@ fn an_upload_outlives_the_place_that_it_was_for() {
     cluster.must(command::FinishUpload { purpose: Some(to("/b")), ..finish(ID, 128) }.into());
     cluster.sound();
 
-    // As an update, whatever it was begun for.
+    // An upload can be finished as an update, whatever its original purpose.
     let other = ContentId(0xc1);
     cluster.must(begin(other, to("/c")).into());
     cluster.add(other, &[64, 7]);
@@ -408,7 +409,7 @@ fn an_update_is_held_to_its_precondition_and_to_locks() {
     assert_eq!(cluster.kind(begin(ID, update(2, None))), CONFLICT, "nobody sends a terabyte in vain");
     cluster.must(begin(ID, update(1, None)).into());
     cluster.add(ID, &[64, 64]);
-    // Somebody locks it, and changes it.
+    // The file is locked and changed meanwhile.
     let lock = command::Lock { user: ADA, file: file("/a"), lock: NewLock::plain(HOUR, Sha256([4; 32])) };
     cluster.must(lock.into());
     assert_eq!(cluster.finish(ID), Err(RejectionKind::Locked));
@@ -428,7 +429,7 @@ fn an_update_is_held_to_its_precondition_and_to_locks() {
     assert_eq!(stat.content.map(|content| content.version), Some(Version(3)));
     assert!(stat.lock.is_some());
     cluster.sound();
-    // Who may only read does not send.
+    // A user with read access cannot upload.
     cluster.share("/a", "bob");
     let theirs = command::BeginUpload { user: BOB, ..begin(other, update(3, None)) };
     assert_eq!(cluster.kind(theirs), RejectionKind::Forbidden);

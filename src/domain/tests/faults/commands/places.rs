@@ -2,7 +2,7 @@
 
 use ringmaster_domain::Command;
 
-/// How many commands there are. `place` knows each by its name.
+/// The number of commands that `command_index` lists.
 pub(crate) const COMMANDS: usize = 129;
 
 /// Does not compile until a new command is listed here. Generate it in `command` too.

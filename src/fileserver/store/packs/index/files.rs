@@ -1,13 +1,13 @@
-//! What is known of large copies, which have files of their own: a row for each, so that none has to be opened to tell which
-//! copy it is. With ten million that is a day's work for a disk that turns.
+//! Index rows for large copies, which identify a copy without opening its file. Opening ten million files takes a day
+//! on a spinning disk.
 //!
 //! ```text
 //! 16 times ff | 2 | blob_id 16   inode 8 | copy_id 16 | size 8 | when it was stored 8
 //! 16 times ff | 3                the bytes of all of them, as they were when the store was closed
 //! ```
 //!
-//! A row holds for the file with that inode alone. So it may come late, and may be lost with the index, or with a power cut: then
-//! the file is looked into once more.
+//! A row is valid only for the file with that inode. It may therefore be written late, or be lost with the index or in
+//! a power cut; the file is then read again.
 
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
@@ -20,10 +20,10 @@ use ringmaster_types::{BlobId, CopyId};
 const FILES: [u8; 17] = marker(2);
 const BYTES: [u8; 17] = marker(3);
 
-/// A copy with files of its own.
+/// The index row of an unpacked copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super::super) struct FileRow {
-    /// Of its data.
+    /// The inode of the data file.
     pub(in super::super::super) inode: u64,
     pub(in super::super::super) copy_id: CopyId,
     pub(in super::super::super) size: u64,
@@ -47,7 +47,7 @@ impl FileRow {
 }
 
 impl Index {
-    /// What is known of those in a range, in ascending order.
+    /// The rows of the unpacked copies in a range, in ascending order.
     pub(in super::super) fn files(
         &self,
         segments: &Segments,
@@ -61,7 +61,7 @@ impl Index {
         })
     }
 
-    /// Keeps what was found out, or forgets it where there is nothing any more. Where that fails it is found out again.
+    /// Stores rows, or deletes them for `None`. After a failure, the rows are later derived from the files again.
     pub(in super::super) fn know_files(&self, files: &[(BlobId, Option<FileRow>)]) {
         let change = |(blob_id, file): &(BlobId, Option<FileRow>)| (key(*blob_id), file.as_ref().map(FileRow::encode));
         let kept = self.note(|db| db.write(files.iter().map(change).collect()));
@@ -71,8 +71,8 @@ impl Index {
         }
     }
 
-    /// Reopens the database if it still refuses writes since [`Self::know_files`] failed. Nothing else would on a server that
-    /// stores no small copies. To be called when the disk has just taken a write.
+    /// Reopens the database if it still refuses writes since [`Self::update_file_rows`] failed. Nothing else would on a
+    /// server that stores no small copies. Call it when the disk has just accepted a write.
     pub(in super::super) fn resume_writes(&self, segments: &Segments) {
         // The row is absent while the store is open, so this write changes nothing.
         if self.has_failed_write.swap(false, Ordering::Relaxed)
@@ -82,32 +82,32 @@ impl Index {
         }
     }
 
-    /// How often something that it knew, or was to know, was lost.
+    /// How often the index was discarded or failed to store an update.
     pub(in super::super) fn losses(&self) -> u64 {
         self.losses.load(Ordering::Relaxed)
     }
 
-    /// Leaves the bytes of all of them to the next process. Where that fails, it has to count.
+    /// Saves the total size of unpacked copies for the next process, which otherwise has to count them.
     pub(in super::super) fn leave_bytes(&self, bytes: u64) {
         self.note(|db| db.write(vec![(BYTES.into(), Some(bytes.to_be_bytes().into()))]));
     }
 
-    /// What the last process has left, once: nothing where it did not end in good order.
+    /// Reads and deletes the saved total. `None` after an unclean shutdown.
     pub(in super::super) fn take_bytes(&self) -> Option<u64> {
         let left = self.note(|db| db.get(&BYTES))??;
         self.note(|db| db.write(vec![(BYTES.into(), None)]))?;
         Some(u64::from_be_bytes(left.try_into().ok()?))
     }
 
-    /// Does what nobody needs: unlike others who ask, it does not have the database opened anew where it fails. On a disk that takes
-    /// no writes it could then not be read any more.
+    /// Runs an optional operation. A failure does not reopen the database, which would leave it unreadable on a disk
+    /// that refuses writes.
     pub(super) fn note<T>(&self, note: impl FnOnce(&dyn Database) -> Result<T, DatabaseError>) -> Option<T> {
         let open = self.open.read();
         let noted = note(open.db.as_deref()?);
         noted.inspect_err(|error| tracing::debug!(%error, "an optional update of the index was not stored")).ok()
     }
 
-    /// Those that were stored after `first_ms`, and no more than `before_ms` before the last one that was there by then.
+    /// The unpacked copies stored after `first_ms`, or at most `before_ms` before the last one stored by then.
     pub(in super::super) fn stored_lately(
         &self,
         segments: &Segments,
@@ -127,7 +127,7 @@ impl Index {
     }
 }
 
-/// Visits those with keys from `start` up to, but not including, `end`.
+/// Visits the file rows with keys in `start..end`.
 fn each(
     db: &dyn Database,
     start: &[u8],

@@ -9,7 +9,7 @@ use crate::hooks::{Bug, LossReported, RarePath};
 use ringmaster_types::simulation::observe;
 
 impl Index {
-    /// Fails with [`StoreError::Unready`] if more than `most` segments would have to be read.
+    /// Fails with [`BlobStoreError::Unready`] if more than `max_segments` would have to be read.
     pub(super) fn opened(&self, segments: &Segments, most: usize) -> Result<(Box<dyn Database>, Levels), Failure> {
         let db = open_database(&self.dir, Access::Writable)?;
         let numbers = segments.numbers()?;
@@ -51,7 +51,8 @@ impl Index {
     }
 }
 
-/// Adds the sound records of one segment, starting at `from`. Unreadable parts are left to `Packs::examine_segments`.
+/// Adds the valid records of one segment, starting at `from`. Unreadable parts are left to
+/// `PackStore::examine_segments`.
 fn replay(
     db: &dyn Database,
     levels: &mut Levels,

@@ -23,7 +23,7 @@ struct Rocks {
 pub(super) fn open(dir: &Path, access: Access) -> Result<Box<dyn Database>, DatabaseError> {
     let shared = Shared::with_cache(CACHE_BYTES);
     let mut options = shared.database(WRITE_BUFFERS);
-    // What is missing at the end of its log is read from the segments again.
+    // Records missing from the end of the WAL are replayed from the segments.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     let family = ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, shared.column_family(WRITE_BUFFERS / 2));
     let db = match access {
@@ -83,7 +83,7 @@ fn classify(error: rocksdb::Error) -> DatabaseError {
     let names = |errno: &Errno| message.contains(&describe(*errno));
     let is_damage = kind == ErrorKind::Corruption || [Errno::IO, Errno::NOENT].iter().any(names);
     let errno = match kind {
-        // It was opened read-only.
+        // The database was opened read-only.
         ErrorKind::NotSupported => Some(Errno::NOSPC),
         _ => [Errno::NOSPC, Errno::DQUOT, Errno::ROFS, Errno::MFILE, Errno::NFILE].into_iter().find(names),
     };
@@ -91,7 +91,7 @@ fn classify(error: rocksdb::Error) -> DatabaseError {
     DatabaseError { message, cause, is_damage }
 }
 
-/// As the operating system says it, and RocksDB after it.
+/// The operating system's text for `errno`, as RocksDB quotes it.
 fn describe(errno: Errno) -> String {
     let text = io::Error::from(errno).to_string();
     text.split(" (os error").next().unwrap_or_default().to_owned()

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! blob_id 16                    place 8 | head of the record, without its checksum 88
-//! 16 times ff | 0               the place up to which it knows all records
-//! 16 times ff | 1 | segment 4   what of the segment is of use: copies 8 | their bytes 8 | bytes of their records 8,
+//! 16 times ff | 0               the position up to which all records are indexed
+//! 16 times ff | 1 | segment 4   the segment's live data: copies 8 | their bytes 8 | bytes of their records 8,
 //!                               the row's format 1, then its `Coverage`: length 8 | last 8 | end 8 | stamp 8
 //! 16 times ff | 2 and 3         see `files`
 //! 16 times ff | 4 | segment 4   a segment in recovery: the row's format 1 | the offset that its records once reached 8
@@ -20,12 +20,12 @@ use super::database::{Batch, Caching, Database, DatabaseError};
 use super::records_per_write;
 use ringmaster_types::BlobId;
 
-/// Behind all ids, as a longer key.
+/// Sorts after all blob ids, because it is longer.
 pub(super) const THROUGH: [u8; 17] = marker(0);
 const SEGMENTS: [u8; 17] = marker(1);
 const RECOVERIES: [u8; 17] = marker(4);
 const RECOVERY_FORMAT: u8 = 1;
-/// The format of a segment's row that has a [`Coverage`].
+/// The format of a segment's row that has a [`SegmentCoverage`].
 const WITH_COVERAGE: u8 = 2;
 
 pub(super) const fn marker(number: u8) -> [u8; 17] {
@@ -34,7 +34,7 @@ pub(super) const fn marker(number: u8) -> [u8; 17] {
     key
 }
 
-/// A record that is of use.
+/// The location and header of a live record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Row {
     pub(in super::super) place: Place,
@@ -45,9 +45,9 @@ pub(in super::super) struct Row {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Live {
     pub(in super::super) copies: u64,
-    /// Of the copies alone.
+    /// The total size of the copies' data.
     pub(in super::super) bytes: u64,
-    /// Of their records.
+    /// The total length of the records, including headers.
     pub(in super::super) length: u64,
     /// `None` in a row of another format.
     pub(in super::super) coverage: Option<Coverage>,
@@ -58,9 +58,9 @@ pub(in super::super) struct Live {
 pub(in super::super) struct Coverage {
     /// The total length of the records.
     pub(in super::super) length: u64,
-    /// The offset of the last one.
+    /// The offset of the last record.
     pub(in super::super) last: u64,
-    /// The offset at which the last one ends.
+    /// The offset at which the last record ends.
     pub(in super::super) end: u64,
     /// The stamp of the file when it was found to hold no other copy; 0 until then.
     pub(in super::super) stamp: u64,
@@ -118,12 +118,12 @@ impl Live {
     }
 }
 
-/// What is known without a look at the rows.
+/// The indexed position and per-segment totals, held in memory.
 #[derive(Debug, Default)]
 pub(super) struct Levels {
     pub(super) through: Place,
     pub(super) live: BTreeMap<u32, Live>,
-    /// See [`super::Index::recovery_end`].
+    /// See [`super::PackIndex::recovery_end`].
     pub(super) recoveries: BTreeMap<u32, u64>,
     /// The bytes and the number of all copies.
     pub(super) totals: (u64, u64),
@@ -165,8 +165,8 @@ impl Levels {
     }
 }
 
-/// Writes the rows of some records, which may be known already, and answers with what changed. `through` is up to where all are
-/// known, and `live` what of a segment is of use.
+/// Indexes records, which may be indexed already, and returns the changes to the summary. `through` is the indexed
+/// position, and `live` returns a segment's current usage.
 pub(super) fn write(
     db: &dyn Database,
     through: Place,
@@ -193,7 +193,7 @@ pub(super) fn write(
         }
         let is_there = before.is_some_and(|row| row.head.copy.copy_id == head.copy.copy_id);
         let after = match head.kind {
-            // The last one counts, also where it takes the place of a copy whose deletion went with its segment.
+            // The last record wins, even over a copy whose deletion record was removed with its segment.
             Kind::Stored | Kind::Moved => Some(here),
             Kind::Deleted if is_there => None,
             Kind::Deleted => continue,
